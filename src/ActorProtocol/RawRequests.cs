@@ -42,19 +42,20 @@ public sealed class RawRequests
 
     /// <summary>Builds a request that reads a key.</summary>
     /// <exception cref="ArgumentException">The key is empty or too long.</exception>
-    public RawGetRequest Get(RequestBytes key) => new() { Context = NewContext(), Key = Encode(Arguments.Key(key)) };
+    public RawGetRequest Get(RequestBytes key) =>
+        new() { Context = NewContext(), Key = Encode(ArgumentChecks.Key(key)) };
 
     /// <summary>
     /// Builds a request that reads several keys. The response has pairs for those that exist: see <see cref="KeyOf"/>.
     /// </summary>
     /// <exception cref="ArgumentException">There are no keys, or one is empty or too long.</exception>
     public RawBatchGetRequest BatchGet(params IEnumerable<RequestBytes> keys) =>
-        new() { Context = NewContext(), Keys = { Arguments.Keys(keys).Select(Encode) } };
+        new() { Context = NewContext(), Keys = { ArgumentChecks.Keys(keys).Select(Encode) } };
 
     /// <summary>Builds a request for the seconds until a key expires. The response 0 means never.</summary>
     /// <exception cref="ArgumentException">The key is empty or too long.</exception>
     public RawGetKeyTTLRequest GetTtl(RequestBytes key) =>
-        new() { Context = NewContext(), Key = Encode(Arguments.Key(key)) };
+        new() { Context = NewContext(), Key = Encode(ArgumentChecks.Key(key)) };
 
     /// <summary>Builds a request that writes a key.</summary>
     /// <param name="ttl">
@@ -63,13 +64,13 @@ public sealed class RawRequests
     /// <exception cref="ArgumentException">The key, the value or the time is outside its limits.</exception>
     public RawPutRequest Put(RequestBytes key, RequestBytes value, TimeSpan? ttl = null)
     {
-        var pair = Arguments.Pair(key, value);
+        var pair = ArgumentChecks.Pair(key, value);
         return new()
         {
             Context = NewContext(),
             Key = Encode(pair.Key),
             Value = pair.Value,
-            Ttl = Arguments.TtlSeconds(ttl),
+            Ttl = ArgumentChecks.TtlSeconds(ttl),
         };
     }
 
@@ -89,9 +90,9 @@ public sealed class RawRequests
             Context = NewContext(),
             Pairs =
             {
-                Arguments.Pairs(pairs).Select(pair => new KvPair { Key = Encode(pair.Key), Value = pair.Value }),
+                ArgumentChecks.Pairs(pairs).Select(pair => new KvPair { Key = Encode(pair.Key), Value = pair.Value }),
             },
-            Ttls = { Arguments.TtlSeconds(ttl) },
+            Ttls = { ArgumentChecks.TtlSeconds(ttl) },
         };
 
     /// <summary>
@@ -131,14 +132,14 @@ public sealed class RawRequests
     /// <summary>Builds a request that deletes a key.</summary>
     /// <exception cref="ArgumentException">The key is empty or too long.</exception>
     public RawDeleteRequest Delete(RequestBytes key) =>
-        new() { Context = NewContext(), Key = Encode(Arguments.Key(key)) };
+        new() { Context = NewContext(), Key = Encode(ArgumentChecks.Key(key)) };
 
     /// <summary>
     /// Builds a request that deletes several keys. It is not atomic: after an error, some keys may have been deleted.
     /// </summary>
     /// <exception cref="ArgumentException">There are no keys, or one is empty or too long.</exception>
     public RawBatchDeleteRequest BatchDelete(params IEnumerable<RequestBytes> keys) =>
-        new() { Context = NewContext(), Keys = { Arguments.Keys(keys).Select(Encode) } };
+        new() { Context = NewContext(), Keys = { ArgumentChecks.Keys(keys).Select(Encode) } };
 
     /// <summary>
     /// Builds a request that deletes a range. It is not atomic: after an error, a part may have been deleted.
@@ -148,7 +149,7 @@ public sealed class RawRequests
     /// <exception cref="ArgumentException">A bound is too long, or the start is after the end.</exception>
     public RawDeleteRangeRequest DeleteRange(RequestBytes start, RequestBytes end)
     {
-        Arguments.Range(start, end);
+        ArgumentChecks.Range(start, end);
         return new()
         {
             Context = NewContext(),
@@ -171,12 +172,12 @@ public sealed class RawRequests
     public RawScanRequest Scan(
         RequestBytes start,
         RequestBytes end,
-        int limit = Arguments.DefaultLimit,
+        int limit = ArgumentChecks.DefaultLimit,
         bool reverse = false,
         bool keysOnly = false
     )
     {
-        Arguments.Range(start, end);
+        ArgumentChecks.Range(start, end);
         var low = _keys.ToRequestStart(start.Span);
         var high = _keys.ToRequestEnd(end.Span);
         return new()
@@ -184,7 +185,7 @@ public sealed class RawRequests
             Context = NewContext(),
             StartKey = reverse ? high : low,
             EndKey = reverse ? low : high,
-            Limit = Arguments.Limit(limit),
+            Limit = ArgumentChecks.Limit(limit),
             Reverse = reverse,
             KeyOnly = keysOnly,
         };
@@ -196,7 +197,7 @@ public sealed class RawRequests
     /// <exception cref="ArgumentException">The prefix is too long, or the limit is not positive.</exception>
     public RawScanRequest ScanPrefix(
         RequestBytes prefix,
-        int limit = Arguments.DefaultLimit,
+        int limit = ArgumentChecks.DefaultLimit,
         bool reverse = false,
         bool keysOnly = false
     ) => Scan(prefix, KeyRanges.EndOfPrefix(prefix.Span), limit, reverse, keysOnly);

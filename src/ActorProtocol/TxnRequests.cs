@@ -107,7 +107,7 @@ public sealed class TxnRequests
     /// <exception cref="ArgumentException">There are no keys, or one is empty or too long.</exception>
     /// <exception cref="InvalidOperationException">The transaction has not started.</exception>
     public TxnGetRequest Get(params IEnumerable<RequestBytes> keys) =>
-        new() { Session = Session, Keys = { Arguments.Keys(keys) } };
+        new() { Session = Session, Keys = { ArgumentChecks.Keys(keys) } };
 
     /// <summary>
     /// Builds a request that reads the first page of a range. See <see cref="ContinueScan"/> for the next one.
@@ -121,18 +121,18 @@ public sealed class TxnRequests
     public TxnScanRequest Scan(
         RequestBytes start,
         RequestBytes end,
-        int pageSize = Arguments.DefaultLimit,
+        int pageSize = ArgumentChecks.DefaultLimit,
         bool reverse = false,
         bool keysOnly = false
     )
     {
-        Arguments.Range(start, end);
+        ArgumentChecks.Range(start, end);
         return new()
         {
             Session = Session,
             StartKey = start.Bytes,
             EndKey = end.Bytes,
-            Limit = Arguments.Limit(pageSize),
+            Limit = ArgumentChecks.Limit(pageSize),
             Reverse = reverse,
             KeyOnly = keysOnly,
         };
@@ -145,7 +145,7 @@ public sealed class TxnRequests
     /// <exception cref="InvalidOperationException">The transaction has not started.</exception>
     public TxnScanRequest ScanPrefix(
         RequestBytes prefix,
-        int pageSize = Arguments.DefaultLimit,
+        int pageSize = ArgumentChecks.DefaultLimit,
         bool reverse = false,
         bool keysOnly = false
     ) => Scan(prefix, KeyRanges.EndOfPrefix(prefix.Span), pageSize, reverse, keysOnly);
@@ -189,7 +189,7 @@ public sealed class TxnRequests
     /// <inheritdoc cref="Get"/>
     public TxnDeleteRequest Delete(params IEnumerable<RequestBytes> keys)
     {
-        var request = new TxnDeleteRequest { Session = Session, Keys = { Arguments.Keys(keys) } };
+        var request = new TxnDeleteRequest { Session = Session, Keys = { ArgumentChecks.Keys(keys) } };
         CountWrite(request.Keys[0]);
         return request;
     }
@@ -211,7 +211,7 @@ public sealed class TxnRequests
         var request = new TxnLockRequest
         {
             Session = Session,
-            Keys = { Arguments.Keys(keys) },
+            Keys = { ArgumentChecks.Keys(keys) },
             WaitTimeout = wait switch
             {
                 null => 0,
@@ -267,7 +267,10 @@ public sealed class TxnRequests
         var request = new TxnPutRequest
         {
             Session = Session,
-            Values = { Arguments.Pairs(pairs).Select(pair => new TxnValue { Key = pair.Key, Value = pair.Value }) },
+            Values =
+            {
+                ArgumentChecks.Pairs(pairs).Select(pair => new TxnValue { Key = pair.Key, Value = pair.Value }),
+            },
             Insert = insert,
         };
         CountWrite(request.Values[0].Key);

@@ -13,7 +13,7 @@ public static class WatchRequests
     /// <summary>Builds the subscription to one key.</summary>
     /// <exception cref="ArgumentException">The key is empty or too long.</exception>
     public static SubscribeRequest Key(RequestBytes key) =>
-        Subscribe(Arguments.Key(key), ByteString.CopyFrom([.. key.Span, 0]));
+        Subscribe(ArgumentChecks.Key(key), ByteString.CopyFrom([.. key.Span, 0]));
 
     /// <summary>Builds the subscription to the keys that begin with a prefix.</summary>
     /// <exception cref="ArgumentException">The prefix is too long.</exception>
@@ -25,7 +25,7 @@ public static class WatchRequests
     /// <exception cref="ArgumentException">The range is inverted, or a bound is too long.</exception>
     public static SubscribeRequest Range(RequestBytes start, RequestBytes end)
     {
-        Arguments.Range(start, end);
+        ArgumentChecks.Range(start, end);
         return Subscribe(start.Bytes, end.Bytes);
     }
 

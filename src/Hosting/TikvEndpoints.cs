@@ -36,9 +36,9 @@ public static class TikvEndpoints
         var options = new TikvManagementOptions();
         configure?.Invoke(options);
 
-        var site = new ApplicationSite(routes.ServiceProvider, options with { });
+        var site = new ManagementMount(routes.ServiceProvider, options with { });
         var group = routes.MapGroup(path).ExcludeFromDescription();
-        group.Map($"/{{**{ApplicationSite.RestOfPath}}}", site.HandleAsync);
+        group.Map($"/{{**{ManagementMount.RestOfPath}}}", site.HandleAsync);
         if (options.AllowAnonymousProbes)
         {
             group.Map("/alive", StatusProbes.AliveAsync).AllowAnonymous();

@@ -31,7 +31,7 @@ public sealed class TikvService
     private readonly ILoggerFactory _loggers;
     private readonly ILogger _log;
     private readonly Func<Task<TikvNode>>? _startShared;
-    private readonly StopWait? _stopWait;
+    private readonly SafeShutdownGate? _stopWait;
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _gate = new();
     private volatile TikvNode? _node;
@@ -76,7 +76,7 @@ public sealed class TikvService
         if (_lifetime is not null)
         {
             var host = application!.GetRequiredService<IOptions<HostOptions>>().Value;
-            _stopWait = new StopWait(_lifetime, options.StopWait, host.ShutdownTimeout, _log);
+            _stopWait = new SafeShutdownGate(_lifetime, options.StopWait, host.ShutdownTimeout, _log);
         }
     }
 
@@ -158,17 +158,17 @@ public sealed class TikvService
     /// leaves the cluster. Never fails.
     /// </summary>
     /// <inheritdoc cref="TikvNode.StopAsync" path="/param"/>
-    internal Task StopAsync(bool handsOver = true)
+    internal Task StopAsync(bool transfersLeaders = true)
     {
         lock (_gate)
-            return _stopped ??= Task.Run(() => StopNodeAsync(handsOver));
+            return _stopped ??= Task.Run(() => StopNodeAsync(transfersLeaders));
     }
 
-    /// <inheritdoc cref="StopWait.WaitAsync"/>
+    /// <inheritdoc cref="SafeShutdownGate.WaitAsync"/>
     internal Task WaitUntilSafeToStopAsync() =>
         _node is { } node && _stopWait is not null ? _stopWait.WaitAsync(node) : Task.CompletedTask;
 
-    /// <inheritdoc cref="StopWait.End"/>
+    /// <inheritdoc cref="SafeShutdownGate.End"/>
     internal void EndStopWait() => _stopWait?.End();
 
     /// <summary>
@@ -236,7 +236,7 @@ public sealed class TikvService
         }
     }
 
-    private async Task StopNodeAsync(bool handsOver)
+    private async Task StopNodeAsync(bool transfersLeaders)
     {
         await WaitUntilSafeToStopAsync().ConfigureAwait(false);
         await _stopping.CancelAsync().ConfigureAwait(false);
@@ -245,14 +245,14 @@ public sealed class TikvService
         await Task.WhenAny(_started ?? Task.CompletedTask).ConfigureAwait(false);
         if (_node is { } node)
         {
-            if (!handsOver)
+            if (!transfersLeaders)
                 StopEntities(node.System);
             // Close the client after the entities have stopped, but before the ports close: it must still remove its
             // last commits' locks.
             CoordinatedShutdown
                 .Get(node.System)
                 .AddTask(CoordinatedShutdown.PhaseClusterLeave, "tikv-client", CloseClientAsync);
-            await Task.WhenAny(node.StopAsync(handsOver)).ConfigureAwait(false);
+            await Task.WhenAny(node.StopAsync(transfersLeaders)).ConfigureAwait(false);
         }
 
         await CloseClientAsync().ConfigureAwait(false);

@@ -97,7 +97,7 @@ public sealed class TikvTestCluster : IAsyncDisposable
         var pd = Client.Cluster.Pd;
         var call = Client.Cluster.Start(
             new CallDescription($"creation of keyspace {name}"),
-            CallKind.IdempotentWrite,
+            RetrySafety.IdempotentWrite,
             cancellationToken
         );
         await pd.ConnectAsync(call).ConfigureAwait(false);
@@ -109,7 +109,7 @@ public sealed class TikvTestCluster : IAsyncDisposable
     {
         // Close all clients while the cluster can still remove their locks.
         await Task.WhenAll(Nodes.Select(node => node.Client.DisposeAsync().AsTask())).ConfigureAwait(false);
-        await Task.WhenAll(Nodes.Select(node => node.StopAsync(handsOver: false))).ConfigureAwait(false);
+        await Task.WhenAll(Nodes.Select(node => node.StopAsync(transfersLeaders: false))).ConfigureAwait(false);
         _directory.Delete(recursive: true);
     }
 

@@ -15,7 +15,8 @@ internal static partial class LogMessages
     /// <remarks>
     /// The node's name does not resolve to its machine. Wait, or correct the name or its DNS record.
     /// </remarks>
-    public static void HostNameUnresolved(this ILoggingAdapter log, string reason) => log.Warning(HostNameUnresolvedText, reason);
+    public static void HostNameUnresolved(this ILoggingAdapter log, string reason) =>
+        log.Warning(HostNameUnresolvedText, reason);
 
     /// <summary>Logs to the application's logger, because the node has no actor system yet.</summary>
     [LoggerMessage(166, LogLevel.Warning, HostNameUnresolvedText)]

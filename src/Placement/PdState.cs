@@ -63,7 +63,7 @@ internal sealed class PdState
     private readonly ReplicaHealth _health = new();
     private readonly ImportTable _imports = new();
     private readonly SchedulerTable _schedulers;
-    private readonly ReplicaCount _replicas;
+    private readonly MaxReplicasSetting _replicas;
     private readonly RuntimeSettings _settings;
     private readonly OperatorController _controller;
     private readonly RegionPatrol _patrol;
@@ -112,7 +112,7 @@ internal sealed class PdState
         On<GetTimelineRequest, GetTimelineResponse>(Timeline.Get, Needs.ClusterId);
 
         _stores = new StoreTable(config.StoreDisconnectTime) { MaxStoreDownTime = config.Scheduling.MaxStoreDownTime };
-        _replicas = new ReplicaCount(_cluster, _stores, config.MaxReplicas);
+        _replicas = new MaxReplicasSetting(_cluster, _stores, config.MaxReplicas);
         _settings = new RuntimeSettings(config.Scheduling, _stores, _replicas);
         var rules = new PlacementRuleService(_placement, _stores, _replicas, _settings);
         On<GetClusterConfigRequest, GetClusterConfigResponse>(_replicas.GetClusterConfig);
@@ -158,7 +158,7 @@ internal sealed class PdState
         _removal = new StoreRemoval(_cluster, _members, _stores, Regions, _replicas, rules, views, _controller);
         _registry = new StoreRegistry(_cluster, _ids, _stores, _removal, replacement);
         var inspector = new RegionInspector(_stores, Regions, _operators, rules, _health);
-        var replicaRepair = new ReplicaRepairCheck(_stores, Regions, _replicas, rules, views, inspector);
+        var replicaRepair = new RepairReadinessCheck(_stores, Regions, _replicas, rules, views, inspector);
         On<PutStoreRequest, PutStoreResponse>(_registry.Put, Needs.ClusterId);
         On<StoreHeartbeatRequest, StoreHeartbeatResponse>(_registry.Heartbeat, Needs.ClusterId);
         On<GetStoreRequest, GetStoreResponse>(_registry.Get, Needs.ClusterId);
@@ -317,7 +317,7 @@ internal sealed class PdState
             _coordinator.NoteTime(now);
         return command switch
         {
-            BeginGc => _gc.BeginRun(_stores.Uptime(now), wall),
+            StartGcIfDue => _gc.BeginRun(_stores.Uptime(now), wall),
             GcEnded ended => _gc.EndRun(ended),
             BackupProgressed progressed => _backups.NoteProgress(progressed),
             LocationChecked report => _locations.Note(report, wall),
@@ -379,7 +379,7 @@ internal sealed class PdState
     public bool IsGcLeftToTidb => _gc.IsLeftToTidb;
 
     /// <summary>Leaves GC to TiDB, or else keeps the versions that its transactions read.</summary>
-    public void NoteTidb(TidbGcState tidb)
+    public void NoteTidb(TidbGcConstraints tidb)
     {
         _gc.IsLeftToTidb = tidb.MovesSafePoints;
         _safePoints.OldestTidbTs = tidb.MovesSafePoints ? null : tidb.OldestStartTs;
@@ -424,7 +424,7 @@ internal sealed class PdState
     }
 
     /// <summary>Returns messages that tell the stores PD's time before they ask for it again.</summary>
-    public IReadOnlyList<StoreCall> AnnounceTime(TimeSpan now, long wall)
+    public IReadOnlyList<MessageToStore> AnnounceTime(TimeSpan now, long wall)
     {
         var request = new GetGCStateRequest
         {
@@ -434,7 +434,9 @@ internal sealed class PdState
         var response = _handlers[typeof(GetGCStateRequest)](request, now, wall).Response;
         return
         [
-            .. _stores.All.Where(s => s.State != StoreState.Tombstone).Select(s => new StoreCall(s.Address, response)),
+            .. _stores
+                .All.Where(s => s.State != StoreState.Tombstone)
+                .Select(s => new MessageToStore(s.Address, response)),
         ];
     }
 

@@ -49,10 +49,10 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     private long _windowEnd;
 
     /// <summary>The window end that is being persisted, and when its event was sent.</summary>
-    private (long End, LeaseTime Sent)? _extension;
+    private (long End, LeaseClockReading Sent)? _extension;
 
     /// <summary>When the event of the durable window was sent; null before the first one.</summary>
-    private LeaseTime? _leaseStart;
+    private LeaseClockReading? _leaseStart;
 
     /// <summary>
     /// How far the time returned by <see cref="TimeAt"/> is ahead of the monotonic clock, in milliseconds. Never
@@ -137,7 +137,7 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     }
 
     /// <param name="now">Read after the requests had arrived.</param>
-    public void Prepare(LeaseTime now, long wall)
+    public void Prepare(LeaseClockReading now, long wall)
     {
         while (
             MayIssue(now)
@@ -155,7 +155,7 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     /// Read after <see cref="Prepare"/>. If the lease has expired by then, the prepared timestamps are discarded and
     /// the requests are queued again.
     /// </param>
-    public IReadOnlyList<TimestampBatch> TakeResponses(LeaseTime now)
+    public IReadOnlyList<TimestampBatch> TakeResponses(LeaseClockReading now)
     {
         if (_prepared.Count == 0)
             return [];
@@ -175,7 +175,7 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     /// </summary>
     /// <param name="now">Read before the event is sent.</param>
     /// <returns>The end of the window to persist; null if there is nothing to do.</returns>
-    public long? ExtendWindow(LeaseTime now, long wall)
+    public long? ExtendWindow(LeaseClockReading now, long wall)
     {
         var time = TimeAt(now.Monotonic, wall);
         var wanted = now.Monotonic >= ServesFrom && (_waiting.Count > 0 || (_inUse && IsDue(now, time)));
@@ -191,14 +191,14 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     /// Returns whether half of the lease, the window or the reserve is used up. Renewing them this early keeps requests
     /// from waiting for the journal.
     /// </summary>
-    private bool IsDue(LeaseTime now, long time) =>
+    private bool IsDue(LeaseClockReading now, long time) =>
         LeaseAge(now) >= config.Lease / 2
         || _windowEnd < time + (_window / 2)
         || _windowEnd < TimestampLayout.Physical(_next) + (Reserve / 2);
 
-    private bool MayIssue(LeaseTime now) => now.Monotonic >= ServesFrom && LeaseAge(now) < config.Lease;
+    private bool MayIssue(LeaseClockReading now) => now.Monotonic >= ServesFrom && LeaseAge(now) < config.Lease;
 
-    private TimeSpan LeaseAge(LeaseTime now) => _leaseStart is { } start ? now.Since(start) : TimeSpan.MaxValue;
+    private TimeSpan LeaseAge(LeaseClockReading now) => _leaseStart is { } start ? now.Since(start) : TimeSpan.MaxValue;
 
     /// <summary>
     /// Returns the first of <paramref name="count"/> consecutive timestamps, or null if the window has no space for

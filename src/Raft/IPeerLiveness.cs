@@ -38,7 +38,7 @@ internal interface IPeerLiveness
     /// Returns the support that the store of one of the followers gives to this store. There is none for the rest of
     /// the term once this store has released the follower.
     /// </summary>
-    StoreSupport SupportFrom(ulong followerId);
+    LivenessSupport SupportFrom(ulong followerId);
 }
 
 /// <summary>Another store's liveness support for this store.</summary>
@@ -47,7 +47,7 @@ internal interface IPeerLiveness
 /// <param name="WallUntil">
 /// The same time by <see cref="IPeerLiveness.WallTicks"/>, which also counts while the machine is suspended.
 /// </param>
-internal sealed record StoreSupport(ulong Epoch, TimeSpan Until, long WallUntil)
+internal sealed record LivenessSupport(ulong Epoch, TimeSpan Until, long WallUntil)
 {
-    public static readonly StoreSupport None = new(0, TimeSpan.MinValue, long.MinValue);
+    public static readonly LivenessSupport None = new(0, TimeSpan.MinValue, long.MinValue);
 }

@@ -43,7 +43,7 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     public bool IsSpare { get; set; }
 
     /// <summary>The journal read in progress for this peer.</summary>
-    public LogRead? PendingRead { get; set; }
+    public LogReadRequest? PendingRead { get; set; }
 
     /// <summary>
     /// True if an append must be sent although there is nothing new: the follower's response shows where its log is.

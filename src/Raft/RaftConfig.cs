@@ -101,7 +101,7 @@ internal sealed record RaftConfig
     /// Receives the reasons for the node's decisions, in the middle of a call to the node. It must not call the node
     /// itself. Null if they are not needed.
     /// </summary>
-    public Action<RaftEvent>? OnEvent { get; init; }
+    public Action<RaftDebugEvent>? OnEvent { get; init; }
 
     /// <summary>How long a store's liveness support for another store lasts after a heartbeat.</summary>
     public TimeSpan ElectionTimeout => TickInterval * ElectionTimeoutTicks;

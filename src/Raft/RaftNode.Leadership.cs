@@ -98,7 +98,7 @@ internal sealed partial class RaftNode
         if (reason is null)
             StartCampaign(preVote: _config.PreVote, forTransfer: false);
         else if (reportsRefusal)
-            Report(RaftEventKind.CampaignRefused, reason);
+            Report(RaftDebugEventKind.CampaignRefused, reason);
         return reason is null;
     }
 
@@ -257,7 +257,7 @@ internal sealed partial class RaftNode
     {
         var reason = ReasonToRefuse(request);
         if (reason is not null)
-            Report(RaftEventKind.VoteRefused, reason, request);
+            Report(RaftDebugEventKind.VoteRefused, reason, request);
         Send(VoteResponse(request, granted: reason is null));
         if (reason is not null)
         {
@@ -346,7 +346,7 @@ internal sealed partial class RaftNode
         // The old leader has given up its lease, so the promise to it does not count; the waiting period after a
         // restart does.
         if (ReasonNotToCampaign(now) is { } reason)
-            Report(RaftEventKind.CampaignRefused, reason);
+            Report(RaftDebugEventKind.CampaignRefused, reason);
         else
             StartCampaign(preVote: false, forTransfer: true);
     }
@@ -356,7 +356,7 @@ internal sealed partial class RaftNode
     private void BecomeFollower(ulong term, ulong leader, string reason, Message? message = null)
     {
         if (Role != RaftRole.Follower)
-            Report(RaftEventKind.SteppedDown, reason, message);
+            Report(RaftDebugEventKind.SteppedDown, reason, message);
         if (IsLeader)
             DropLeadership();
         EnterTerm(term);
@@ -574,7 +574,7 @@ internal sealed partial class RaftNode
     {
         if (_transferee == 0)
             return;
-        Report(RaftEventKind.TransferAborted, reason, peerId: _transferee);
+        Report(RaftDebugEventKind.TransferAborted, reason, peerId: _transferee);
         _transferee = 0;
     }
 

@@ -17,7 +17,7 @@ internal sealed partial class RaftNode
 
     private long _pendingProposalBytes;
 
-    private readonly List<LogRead> _logReads = [];
+    private readonly List<LogReadRequest> _logReads = [];
 
     /// <summary>
     /// The followers are told immediately when entries up to this index are committed. They hear of later commits with
@@ -134,7 +134,7 @@ internal sealed partial class RaftNode
     /// Takes the entries that <see cref="Ready.LogReads"/> asked for. The list is empty if they are not available, for
     /// example because they were compacted meanwhile. They are requested again if they are still needed.
     /// </summary>
-    public void ProvideEntries(LogRead read, IReadOnlyList<Entry> entries)
+    public void ProvideEntries(LogReadRequest read, IReadOnlyList<Entry> entries)
     {
         if (read.For == Id)
         {
@@ -250,7 +250,7 @@ internal sealed partial class RaftNode
 
     private void RequestOldEntries(Progress peer)
     {
-        var read = new LogRead(peer.Id, peer.Next, _log.FirstCachedIndex - 1, 4L * _config.MaxMessageBytes);
+        var read = new LogReadRequest(peer.Id, peer.Next, _log.FirstCachedIndex - 1, 4L * _config.MaxMessageBytes);
         peer.PendingRead = read;
         _logReads.Add(read);
     }
@@ -424,7 +424,7 @@ internal sealed partial class RaftNode
         {
             var reason =
                 message.Index > LastIndex ? "its log ends before that entry" : "its log has another entry there";
-            Report(RaftEventKind.AppendRejected, reason, message);
+            Report(RaftDebugEventKind.AppendRejected, reason, message);
             var (hint, hintTerm) = _log.FindConflictByTerm(Math.Min(message.Index, LastIndex), message.LogTerm);
             Send(
                 new Message
@@ -596,7 +596,7 @@ internal sealed partial class RaftNode
         {
             // Ignore the snapshot if another one is being installed, or if this peer is not a member in the snapshot's
             // configuration.
-            var group = GroupConfig.From(metadata.ConfState);
+            var group = MembershipConfig.From(metadata.ConfState);
             if (_log.PendingSnapshot is not null || !group.Members.Contains(Id))
                 return;
             _log.Restore(message.Snapshot);
@@ -681,7 +681,7 @@ internal sealed partial class RaftNode
     private void HandlePeerSnapshot(Message message)
     {
         var metadata = message.Snapshot.Metadata;
-        var group = GroupConfig.From(metadata.ConfState);
+        var group = MembershipConfig.From(metadata.ConfState);
         // A peer that has data accepts more of it only from a leader.
         if (!_group.IsEmpty || _log.PendingSnapshot is not null || !group.Members.Contains(Id))
             return;

@@ -39,7 +39,7 @@ internal sealed partial class RaftNode
     private readonly IPeerLiveness _liveness;
     private readonly Random _random;
     private readonly RaftLog _log;
-    private GroupConfig _group;
+    private MembershipConfig _group;
 
     /// <summary>
     /// Until this time the peer neither grants a vote nor campaigns, because it may have forgotten what it promised
@@ -68,7 +68,7 @@ internal sealed partial class RaftNode
     private long _applyingBytes;
 
     /// <summary>The journal read in progress for entries to apply, and its response.</summary>
-    private LogRead? _applyRead;
+    private LogReadRequest? _applyRead;
     private IReadOnlyList<Entry> _readToApply = [];
 
     /// <param name="initial">Everything that is durable; checked for consistency.</param>
@@ -82,7 +82,7 @@ internal sealed partial class RaftNode
         _liveness = liveness;
         _random = random;
         _log = new RaftLog(config.Name, initial);
-        _group = GroupConfig.From(initial.ConfState);
+        _group = MembershipConfig.From(initial.ConfState);
         Term = initial.HardState.Term;
         _vote = initial.HardState.Vote;
         _durableTerm = Term;
@@ -255,7 +255,7 @@ internal sealed partial class RaftNode
     {
         if (IsVoteRequest(message) && ReasonToIgnore(message, now) is { } reason)
         {
-            Report(RaftEventKind.VoteRefused, reason, message);
+            Report(RaftDebugEventKind.VoteRefused, reason, message);
             if (_group.IsEmpty)
                 ReplyNoData(message);
             return false;
@@ -274,7 +274,7 @@ internal sealed partial class RaftNode
         if (message.Term == Term)
             return true;
         Report(
-            IsVoteRequest(message) ? RaftEventKind.VoteRefused : RaftEventKind.MessageIgnored,
+            IsVoteRequest(message) ? RaftDebugEventKind.VoteRefused : RaftDebugEventKind.MessageIgnored,
             "the message is from an earlier term",
             message
         );
@@ -294,8 +294,8 @@ internal sealed partial class RaftNode
         return false;
     }
 
-    private void Report(RaftEventKind kind, string reason, Message? message = null, ulong peerId = 0) =>
-        _config.OnEvent?.Invoke(new RaftEvent(kind, reason, SoftState, message?.From ?? peerId, message));
+    private void Report(RaftDebugEventKind kind, string reason, Message? message = null, ulong peerId = 0) =>
+        _config.OnEvent?.Invoke(new RaftDebugEvent(kind, reason, SoftState, message?.From ?? peerId, message));
 
     /// <summary>
     /// Returns whether the receiver keeps its own term. A pre-vote only asks about a term that no peer has entered yet.
@@ -508,7 +508,7 @@ internal sealed partial class RaftNode
         var budget = _config.MaxApplyingBytes - _applyingBytes;
         if (_readToApply.Count == 0 && first < _log.FirstCachedIndex)
         {
-            _applyRead = new LogRead(Id, first, Math.Min(ApplicableIndex, _log.FirstCachedIndex - 1), budget);
+            _applyRead = new LogReadRequest(Id, first, Math.Min(ApplicableIndex, _log.FirstCachedIndex - 1), budget);
             _logReads.Add(_applyRead.Value);
             return [];
         }
@@ -521,7 +521,7 @@ internal sealed partial class RaftNode
         return entries;
     }
 
-    private void ProvideEntriesToApply(LogRead read, IReadOnlyList<Entry> entries)
+    private void ProvideEntriesToApply(LogReadRequest read, IReadOnlyList<Entry> entries)
     {
         if (_applyRead != read)
             return;

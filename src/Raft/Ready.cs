@@ -58,7 +58,7 @@ internal sealed record Ready
     public ulong[] DroppedReads { get; init; } = [];
 
     /// <summary>Old entries to read from the journal; answered with <see cref="RaftNode.ProvideEntries"/>.</summary>
-    public LogRead[] LogReads { get; init; } = [];
+    public LogReadRequest[] LogReads { get; init; } = [];
 
     /// <summary>
     /// Followers that need a snapshot, or, on a peer without a leader, voters that have no data; answered with
@@ -99,7 +99,7 @@ internal readonly record struct ReadState(ulong RequestId, ulong Index);
 /// <param name="FirstIndex">First index wanted; the response must begin with it.</param>
 /// <param name="LastIndex">Last index wanted, inclusive; the response may end earlier.</param>
 /// <param name="MaxBytes">The response may stop at this size, but holds at least one entry.</param>
-internal readonly record struct LogRead(ulong For, ulong FirstIndex, ulong LastIndex, long MaxBytes);
+internal readonly record struct LogReadRequest(ulong For, ulong FirstIndex, ulong LastIndex, long MaxBytes);
 
 /// <summary>
 /// Requests a snapshot for the peer <paramref name="To"/>, which needs entries that are already compacted, or has no

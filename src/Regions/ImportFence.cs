@@ -33,7 +33,7 @@ internal static class ImportFence
         if (IsClosedBy(region, fence.ImportId))
             return (closes ? region : Next(region, fence), null);
         var refusal = CheckOpen(region)
-            ?? RegionState.CheckFlashback(region, flags: 0)
+            ?? RegionTransitions.CheckFlashback(region, flags: 0)
             ?? (fence.ImportId <= region.ImportId ? RegionErrors.ImportEnded(region.Id, fence.ImportId) : null);
         // Unfencing a region that is not fenced records the id, so that a late request of the same import cannot fence
         // it.
@@ -44,7 +44,7 @@ internal static class ImportFence
 
     private static Region Next(Region region, Fence fence)
     {
-        var next = RegionState.WithNextVersion(region);
+        var next = RegionTransitions.WithNextVersion(region);
         next.ImportId = fence.ImportId;
         next.IsImporting = fence.Change == Fence.Types.Change.Close;
         // The old versions of deleted keys are removed with the imported rows, so reads that would need them have to

@@ -11,8 +11,8 @@ internal sealed class LeadershipTable
     /// </summary>
     private const int MaxEnded = 10_000;
 
-    private readonly ConcurrentDictionary<ulong, Leadership> _current = new();
-    private readonly ConcurrentQueue<Leadership> _ended = new();
+    private readonly ConcurrentDictionary<ulong, SharedLeaderState> _current = new();
+    private readonly ConcurrentQueue<SharedLeaderState> _ended = new();
     private readonly Lock _gate = new();
     private HashSet<ulong> _changed = [];
 
@@ -28,11 +28,11 @@ internal sealed class LeadershipTable
     public IEnumerable<ulong> RegionIds => _current.Select(entry => entry.Key);
 
     /// <summary>Enumerates without a lock and without a copy.</summary>
-    public IEnumerable<Leadership> Current => _current.Select(entry => entry.Value);
+    public IEnumerable<SharedLeaderState> Current => _current.Select(entry => entry.Value);
 
     public bool Contains(ulong regionId) => _current.ContainsKey(regionId);
 
-    public Leadership? Find(ulong regionId) => _current.GetValueOrDefault(regionId);
+    public SharedLeaderState? Find(ulong regionId) => _current.GetValueOrDefault(regionId);
 
     /// <summary>
     /// Returns the regions that have changed since the last call. The caller must take their heartbeats, or it doesn't
@@ -55,13 +55,13 @@ internal sealed class LeadershipTable
     }
 
     /// <summary>Adds a leadership, and ends the region's previous one.</summary>
-    public Leadership Begin(Region region, RegionLoad load, TimeSpan now)
+    public SharedLeaderState Begin(Region region, RegionLoad load, TimeSpan now)
     {
         if (Find(region.Id) is { } previous)
             Retire(previous);
         else
             Interlocked.Increment(ref _count);
-        var leadership = new Leadership(this, region, load, now);
+        var leadership = new SharedLeaderState(this, region, load, now);
         _current[region.Id] = leadership;
         Interlocked.Increment(ref _begun);
         load.Leadership = leadership;
@@ -79,7 +79,7 @@ internal sealed class LeadershipTable
     /// <summary>
     /// Returns the current leaderships, and those that have ended since the last call with load that was not taken.
     /// </summary>
-    public List<Leadership> TakeAll()
+    public List<SharedLeaderState> TakeAll()
     {
         var all = Current.ToList();
         while (_ended.TryDequeue(out var ended))
@@ -87,7 +87,7 @@ internal sealed class LeadershipTable
         return all;
     }
 
-    private void Retire(Leadership leadership)
+    private void Retire(SharedLeaderState leadership)
     {
         if (leadership.End() && _ended.Count < MaxEnded)
             _ended.Enqueue(leadership);

@@ -172,7 +172,7 @@ internal sealed class ReadProgress(MetaPeer self)
         get
         {
             lock (_gate)
-                return RegionState.FindPeer(_region, _leaderId)?.StoreId ?? 0;
+                return RegionTransitions.FindPeer(_region, _leaderId)?.StoreId ?? 0;
         }
     }
 

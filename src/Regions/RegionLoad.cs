@@ -15,7 +15,7 @@ internal sealed class RegionLoad(StoreCounters store)
     private long _readRequests;
 
     /// <summary>The leadership that is told of new load; null unless the peer leads.</summary>
-    internal Leadership? Leadership { get; set; }
+    internal SharedLeaderState? Leadership { get; set; }
 
     public LoadTotals Totals =>
         new(

@@ -50,7 +50,7 @@ internal abstract class RegionRequest(Context context, TimeSpan deadline)
     /// Null if the region accepts the request. During a flashback or an import it accepts only their requests.
     /// </returns>
     public virtual Error? CheckOpen(Region region) =>
-        RegionState.CheckFlashback(region, flags: 0) ?? ImportFence.CheckOpen(region);
+        RegionTransitions.CheckFlashback(region, flags: 0) ?? ImportFence.CheckOpen(region);
 
     /// <summary>
     /// Returns one of the region keys that the request reads or writes, to determine where the region's load is.
@@ -149,7 +149,7 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
 /// Asks for a read index: the index that a replica must have applied before the caller's read there is linearizable.
 /// The caller waits for that and reads on its own.
 /// </summary>
-internal abstract class IndexRequest(Context context, TimeSpan deadline) : ReadRequest(context, deadline)
+internal abstract class ReadIndexOnlyRequest(Context context, TimeSpan deadline) : ReadRequest(context, deadline)
 {
     public override bool IsScan => false;
 
@@ -285,7 +285,7 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     /// decision and its proposal.
     /// </summary>
     /// <param name="highestReadTs">The highest timestamp at which the region was ever read; null if unknown.</param>
-    public abstract LatchedStep Conclude(ulong? highestReadTs);
+    public abstract LatchedDecision Conclude(ulong? highestReadTs);
 
     /// <summary>
     /// Moves on to the next step, if there is one. Called when the writes that <see cref="Conclude"/> returned are
@@ -334,11 +334,11 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
 }
 
 /// <summary>What a <see cref="LatchedRequest"/> wants to do after it has decided.</summary>
-internal abstract record LatchedStep
+internal abstract record LatchedDecision
 {
     /// <param name="Mutations">Empty if the step has nothing to write.</param>
     /// <param name="Bytes">The total size of keys and values.</param>
-    public sealed record Write(IReadOnlyList<Request> Mutations, int Bytes) : LatchedStep
+    public sealed record Write(IReadOnlyList<Request> Mutations, int Bytes) : LatchedDecision
     {
         /// <summary>
         /// If not 0, a commit timestamp, or a lower bound of one, that was chosen above all earlier reads. A later read
@@ -366,7 +366,7 @@ internal abstract record LatchedStep
     /// Starts a flashback, during which the region accepts only the flashback's own requests, or ends it.
     /// </summary>
     /// <param name="StartTs">The start timestamp of the flashback; 0 ends it.</param>
-    internal sealed record SetFlashback(ulong StartTs) : LatchedStep;
+    internal sealed record SetFlashback(ulong StartTs) : LatchedDecision;
 
     /// <summary>
     /// Waits for the lock of another transaction. The request decides again when the lock is released.
@@ -374,7 +374,7 @@ internal abstract record LatchedStep
     /// <param name="StartTs">The start timestamp of the transaction that waits.</param>
     /// <param name="LockTs">The start timestamp of the transaction that holds the lock.</param>
     /// <param name="Timeout">How long to wait; null for the region's default.</param>
-    internal sealed record Wait(ByteString Key, ulong StartTs, ulong LockTs, TimeSpan? Timeout) : LatchedStep;
+    internal sealed record Wait(ByteString Key, ulong StartTs, ulong LockTs, TimeSpan? Timeout) : LatchedDecision;
 }
 
 /// <summary>
@@ -403,7 +403,7 @@ internal abstract class SplitRequest(Context context, TimeSpan deadline) : Regio
     public virtual Protocol.Pdpb.SplitReason Reason => Protocol.Pdpb.SplitReason.Admin;
 
     /// <summary>Also accepts a split during an import. All parts are fenced then.</summary>
-    public override Error? CheckOpen(Region region) => RegionState.CheckFlashback(region, flags: 0);
+    public override Error? CheckOpen(Region region) => RegionTransitions.CheckFlashback(region, flags: 0);
 
     /// <param name="regions">All regions that resulted from the split, in key order.</param>
     public abstract void Succeed(IReadOnlyList<Region> regions);
@@ -450,7 +450,8 @@ internal abstract class TransferLeaderRequest(Context context, TimeSpan deadline
 }
 
 /// <summary>Fences or unfences the region for an import. The appliers decide: see <see cref="ImportFence"/>.</summary>
-internal abstract class FenceRequest(Context context, TimeSpan deadline, Fence fence) : RegionRequest(context, deadline)
+internal abstract class ImportFenceRequest(Context context, TimeSpan deadline, Fence fence)
+    : RegionRequest(context, deadline)
 {
     public Fence Fence => fence;
 
@@ -460,7 +461,7 @@ internal abstract class FenceRequest(Context context, TimeSpan deadline, Fence f
 }
 
 /// <summary>The first and the last region key of an upload. Both are empty until it has a row.</summary>
-internal sealed class UploadedKeys
+internal sealed class UploadKeyRange
 {
     public byte[] First { get; private set; } = [];
 
@@ -475,7 +476,7 @@ internal sealed class UploadedKeys
 }
 
 /// <summary>A part of the rows from which the leader builds SST files for an import.</summary>
-internal abstract class UploadRequest(Context context, TimeSpan deadline, UploadPart part, ulong commitTs)
+internal abstract class SstUploadRequest(Context context, TimeSpan deadline, UploadPart part, ulong commitTs)
     : RegionRequest(context, deadline)
 {
     public UploadPart Part => part;
@@ -487,7 +488,7 @@ internal abstract class UploadRequest(Context context, TimeSpan deadline, Upload
 
     /// <summary>Checks the rows, and adds them to the files and the keys. Runs on a worker's thread.</summary>
     /// <exception cref="InvalidDataException">A row is invalid, out of order, or not in the region.</exception>
-    public abstract void WriteTo(SstBuilder files, Region region, UploadedKeys keys);
+    public abstract void WriteTo(SstBuilder files, Region region, UploadKeyRange keys);
 
     public abstract void Succeed();
 
@@ -499,7 +500,7 @@ internal abstract class UploadRequest(Context context, TimeSpan deadline, Upload
 /// Proposes an entry at which all replicas hash their rows. It is not answered: the replicas report to PD, or PD asks
 /// again.
 /// </summary>
-internal sealed class HashRequest(Context context, RegionToVerify wanted, IRegionEvents events)
+internal sealed class ProposeHashRequest(Context context, RegionToVerify wanted, IRegionEventListener events)
     : RegionRequest(context, TimeSpan.MaxValue)
 {
     public Protocol.RaftCmdpb.ComputeHashRequest Command =>

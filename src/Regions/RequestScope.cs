@@ -10,7 +10,12 @@ namespace TiKvActors.Regions;
 /// The properties of a request that do not depend on its content: where the response goes, and how large it may be.
 /// </summary>
 /// <param name="MaxResponseBytes">The maximum size of the response that the caller accepts.</param>
-internal sealed record RequestScope(IResponder Responder, APIVersion Mode, int MaxResponseBytes, IRegionEvents Events)
+internal sealed record RequestScope(
+    IResponder Responder,
+    APIVersion Mode,
+    int MaxResponseBytes,
+    IRegionEventListener Events
+)
 {
     /// <summary>
     /// The limit for callers that do not set one. It fits Akka's default frame size of 128,000 bytes.
@@ -100,15 +105,16 @@ internal sealed record RequestScope(IResponder Responder, APIVersion Mode, int M
     /// <summary>
     /// Creates the response to an invalid request. The error is in the field that this kind of response has for it.
     /// </summary>
-    public IMessage Fail(IMessage request, string reason) => TikvResponses.ResponseTo(request).WithError(reason);
+    public IMessage Fail(IMessage request, string reason) => ResponseTypeLookup.ResponseTo(request).WithError(reason);
 
     /// <summary>Creates the response to a request that fails as a whole because of one key.</summary>
-    public static IMessage Fail(IMessage request, KeyError error) => TikvResponses.ResponseTo(request).WithError(error);
+    public static IMessage Fail(IMessage request, KeyError error) =>
+        ResponseTypeLookup.ResponseTo(request).WithError(error);
 
     /// <summary>Creates the response to a request that its region did not execute.</summary>
     public static IMessage Fail(IMessage request, Error error)
     {
-        var response = TikvResponses.ResponseTo(request);
+        var response = ResponseTypeLookup.ResponseTo(request);
         response.RegionError = error;
         return response;
     }

@@ -62,7 +62,7 @@ internal sealed class StoreCounters
     /// <summary>The expired locks whose transactions the store has checked without being asked.</summary>
     public AtomicCounter ExpiredLocks { get; } = new();
 
-    public RegionChanges Changes { get; } = new();
+    public RegionWriteTracker Changes { get; } = new();
 
     /// <summary>The number of replicas here that have encountered a damaged file, and are not replaced yet.</summary>
     public int DamagedReplicas

@@ -22,7 +22,7 @@ internal static class MetaRegion
     /// <summary>
     /// The region id of the meta group. PD never gives it to another region, because it counts up from small numbers.
     /// </summary>
-    public const ulong Id = RegionNames.MetaGroupId;
+    public const ulong Id = RegionDisplayNames.MetaGroupId;
 
     private const byte HeadPrefix = 0x01;
     private const byte EventPrefix = 0x02;
@@ -34,7 +34,7 @@ internal static class MetaRegion
     public static byte[] End => [byte.MaxValue];
 
     /// <summary>Returns how a message names a region: "region 7", or "the meta group".</summary>
-    public static string Describe(ulong regionId) => RegionNames.Describe(regionId);
+    public static string Describe(ulong regionId) => RegionDisplayNames.Describe(regionId);
 
     public static byte[] Head(string persistenceId) => Named(HeadPrefix, persistenceId, 0);
 

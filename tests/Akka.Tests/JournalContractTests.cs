@@ -22,7 +22,7 @@ public sealed class JournalContractTests(SharedCluster shared) : JournalPluginTe
 
     protected override (int SerializerId, string Manifest) StoredWith()
     {
-        var rows = PluginStore
+        var rows = PluginTables
             .Of(System, PluginId)
             .Events.ReadAsync([new Pointer { PersistenceId = Id, SequenceNr = 1 }], default)
             .Result;

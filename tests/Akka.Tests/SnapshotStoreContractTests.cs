@@ -22,9 +22,9 @@ public sealed class SnapshotStoreContractTests(SharedCluster shared) : SnapshotS
 
     protected override (int SerializerId, string Manifest) StoredWith()
     {
-        var stored = PluginStore
+        var stored = PluginTables
             .Of(System, PluginId)
-            .Snapshots.LoadAsync(Id, new SnapshotRange(0, long.MaxValue), null, default)
+            .Snapshots.LoadAsync(Id, new SnapshotCriteria(0, long.MaxValue), null, default)
             .Result!;
         return (stored.Payload.SerializerId, stored.Payload.Manifest);
     }

@@ -12,7 +12,7 @@ public sealed class DivergedHistoriesTests
         {
             var random = new Random(seed);
             List<(Timeline Timeline, HashSet<string> Past)> clusters = [(new() { Eras = { new Era { Id = 1 } } }, [])];
-            var points = new List<TimelinePoint>();
+            var points = new List<BackupHistoryPosition>();
             var continued = new HashSet<string>();
             for (var step = 2ul; step < 30; step++)
             {
@@ -27,7 +27,7 @@ public sealed class DivergedHistoriesTests
                         break;
                     default:
                         timeline.Eras[^1].Marks++;
-                        var point = new TimelinePoint($"{step}", 1, step, timeline.LastMark, timeline.Clone());
+                        var point = new BackupHistoryPosition($"{step}", 1, step, timeline.LastMark, timeline.Clone());
                         points.Insert(random.Next(points.Count + 1), point);
                         continued.UnionWith(past);
                         past.Add(point.Name);
@@ -51,7 +51,7 @@ public sealed class DivergedHistoriesTests
     )
     {
         var timeline = new Timeline { Eras = { Enumerable.Repeat(new Era { Id = 7, PreviousEnd = 100 }, eras) } };
-        var point = new TimelinePoint("old", clusterId, 10, new TimelineMark(5, 1), null);
+        var point = new BackupHistoryPosition("old", clusterId, 10, new TimelineMark(5, 1), null);
         Assert.Equal(isOutside, point.IsOutside(1, timeline));
     }
 }

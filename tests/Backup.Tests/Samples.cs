@@ -36,7 +36,7 @@ internal static class Samples
     {
         var rows = new ArrayBufferWriter<byte>();
         PackedRow.Write(rows, "secret key"u8, "secret value"u8, validUntil: 0);
-        var file = await files.WriteRowsAsync(rows.WrittenMemory, RowSum.Of(rows.WrittenSpan), default);
+        var file = await files.WriteRowsAsync(rows.WrittenMemory, RowsChecksum.Of(rows.WrittenSpan), default);
         var range = Range("secret", "");
         return new ManifestContent(
             [new SavedKeyspace(1, "secret", default)],

@@ -136,7 +136,7 @@ internal sealed partial class FakeCluster
     private IRegionResponse Read(Region region, Func<RequestScope, ReadRequest> create)
     {
         var reply = new Reply();
-        var read = create(new RequestScope(reply, ApiVersion, int.MaxValue, IRegionEvents.None));
+        var read = create(new RequestScope(reply, ApiVersion, int.MaxValue, IRegionEventListener.None));
         Assert.Null(read.CheckKeys(region));
         if (read.ReadTs != ulong.MaxValue)
             _maxTs = Math.Max(_maxTs, read.ReadTs);
@@ -165,7 +165,7 @@ internal sealed partial class FakeCluster
             r.KeyOnly
         );
         var response = new ScanResponse();
-        while (response.Pairs.Count < r.Limit && scanner.MoveNext() == ScanStep.Row)
+        while (response.Pairs.Count < r.Limit && scanner.MoveNext() == ScanStopReason.Row)
             response.Pairs.Add(ToPair(ByteString.CopyFrom(Memcomparable.Decode(scanner.Key)), scanner.Row));
         return response;
     }
@@ -177,7 +177,7 @@ internal sealed partial class FakeCluster
         return row is { Error: null, Value: null } ? null : ToPair(key, row);
     }
 
-    private static KvPair ToPair(ByteString key, SnapshotRow row) =>
+    private static KvPair ToPair(ByteString key, MvccGetResult row) =>
         new()
         {
             Key = key,

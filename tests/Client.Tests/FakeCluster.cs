@@ -21,7 +21,7 @@ internal sealed partial class FakeCluster : ITransport
     public const ulong Id = 4711;
 
     private readonly Lock _lock = new();
-    private readonly SortedDictionary<ByteString, ByteString> _data = new(ByteStringOrder.Instance);
+    private readonly SortedDictionary<ByteString, ByteString> _data = new(ByteStringComparer.Instance);
     private readonly List<Region> _regions = [];
     private readonly Dictionary<ulong, ulong> _leaderStores = [];
     private ulong _lastId = 100;
@@ -55,7 +55,7 @@ internal sealed partial class FakeCluster : ITransport
     public delegate Task<IRegionResponse?> KvHandler(
         string address,
         IRegionRequest request,
-        DeliveryState delivery,
+        RequestSendState delivery,
         CancellationToken attempt
     );
 
@@ -190,14 +190,14 @@ internal sealed partial class FakeCluster : ITransport
     public Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        DeliveryState delivery,
-        CallAttempt attempt
+        RequestSendState delivery,
+        AttemptCancellation attempt
     ) => SendAsync(address, request, delivery, attempt.Token);
 
     public async Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        DeliveryState delivery,
+        RequestSendState delivery,
         CancellationToken attempt
     )
     {
@@ -236,7 +236,12 @@ internal sealed partial class FakeCluster : ITransport
             return Serve(request);
     }
 
-    public async Task<IMessage> AskAsync(string address, IMessage request, DeliveryState delivery, CallAttempt attempt)
+    public async Task<IMessage> AskAsync(
+        string address,
+        IMessage request,
+        RequestSendState delivery,
+        AttemptCancellation attempt
+    )
     {
         if (request is IPdRequest toPd)
             return await AskPdAsync(address, toPd, attempt.Token);

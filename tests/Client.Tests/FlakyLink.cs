@@ -54,8 +54,8 @@ internal sealed class FlakyLink(FakeCluster cluster) : ITransport
     public async Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        DeliveryState delivery,
-        CallAttempt attempt
+        RequestSendState delivery,
+        AttemptCancellation attempt
     )
     {
         if (IsCut || !delivery.TryMarkSent())
@@ -65,8 +65,12 @@ internal sealed class FlakyLink(FakeCluster cluster) : ITransport
         return LosesAnswer(request) ? throw new NodeUnreachableException(address, "lost") : response;
     }
 
-    public Task<IMessage> AskAsync(string address, IMessage request, DeliveryState delivery, CallAttempt attempt) =>
-        cluster.AskAsync(address, request, delivery, attempt);
+    public Task<IMessage> AskAsync(
+        string address,
+        IMessage request,
+        RequestSendState delivery,
+        AttemptCancellation attempt
+    ) => cluster.AskAsync(address, request, delivery, attempt);
 
     public ValueTask DisposeAsync() => default;
 }

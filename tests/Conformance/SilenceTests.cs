@@ -69,7 +69,7 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
                     Join = ["127.0.0.1:1"],
                 }.ToConfig()
             );
-            var actors = new NodeActors(() => _host.System);
+            var actors = new ActorBridge(() => _host.System);
             _server = await GrpcServer.StartAsync(
                 new GrpcSettings("127.0.0.1", 0),
                 [

@@ -76,7 +76,7 @@ public sealed class HostilePatternTests
         var text = new SqlType(ColumnType.VarChar);
         Expression[] arguments = [new(text, _ => "b"), new(text, row => row[0])];
         var call = new FunctionCall(new SqlType(ColumnType.BigInt), arguments, context, ByteString.Empty);
-        var like = Functions.Find(ScalarFuncSig.RegexpLikeSig)(call);
+        var like = FunctionRegistry.Find(ScalarFuncSig.RegexpLikeSig)(call);
         var large = Repeat("a{1000}", 20);
 
         Assert.Equal(0, like([large]).Bits);

@@ -164,7 +164,7 @@ public sealed class MySqlResultTests
     {
         // These functions go by the kinds of their arguments' values, not by declared types.
         var expressions = Array.ConvertAll(arguments, value => new Expression(new(ColumnType.Null), _ => value));
-        return Functions.Find(function)(new FunctionCall(result, expressions, _context, ByteString.Empty))([]);
+        return FunctionRegistry.Find(function)(new FunctionCall(result, expressions, _context, ByteString.Empty))([]);
     }
 
     /// <summary>Returns the value as text with the codes of its warnings, or the code of the error.</summary>

@@ -79,7 +79,7 @@ public sealed class PatternTests
     [InlineData("(?=a) (?!a) (?<=a) (?>a) (?#a) (?x) (?i-) (?i (?P<>a) (?P<a-b>c) (?P=a)")]
     public void Invalid_pattern_fails_the_statement(string patterns) =>
         Assert.All(patterns.Split(' '), pattern =>
-            Assert.Equal(SqlError.Regexp, Assert.Throws<SqlException>(() => Compile(pattern)).Code)
+            Assert.Equal(SqlErrorCode.Regexp, Assert.Throws<SqlException>(() => Compile(pattern)).Code)
         );
 
     [Fact]

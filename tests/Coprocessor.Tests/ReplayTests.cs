@@ -34,7 +34,7 @@ public sealed class ReplayTests
     public void Every_implemented_signature_is_in_a_recorded_request_or_a_theory()
     {
         var recorded = _recorded.SelectMany(request => RecordedRequest.FeaturesOf(request.Plan));
-        var untested = Functions.Implemented.Except(SignaturesInTheories()).Select(signature => $"{signature}");
+        var untested = FunctionRegistry.Implemented.Except(SignaturesInTheories()).Select(signature => $"{signature}");
         var missing = string.Join(' ', untested.Except(recorded));
         Assert.True(missing.Length == 0, $"no recorded request and no theory has {missing}");
     }

@@ -38,7 +38,7 @@ internal sealed partial record SqlCall(ScalarFuncSig Signature, string ResultTyp
     {
         var type = ParseType(ResultType);
         var call = new FunctionCall(type, Array.ConvertAll(Arguments, ParseArgument), EvalContext, ByteString.Empty);
-        var evaluate = Functions.Find(Signature)(call);
+        var evaluate = FunctionRegistry.Find(Signature)(call);
         return evaluate([]).WithSign(type.IsUnsigned);
     }
 

@@ -167,7 +167,7 @@ public sealed class TimeCastTests
         Assert.Equal(duration, Convert(CastJsonAsDuration, ColumnType.Time).Duration.Format(fsp: 1));
 
         Datum Convert(ScalarFuncSig cast, ColumnType type) =>
-            Functions.Find(cast)(
+            FunctionRegistry.Find(cast)(
                 new FunctionCall(new SqlType(type, Scale: 1), argument, InBerlin(), ByteString.Empty)
             )([]);
     }

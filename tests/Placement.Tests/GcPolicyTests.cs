@@ -57,10 +57,10 @@ public sealed class GcPolicyTests
     public void Safe_point_stays_while_TiDB_uses_the_cluster()
     {
         Issue();
-        _pd.NoteTidb(new TidbGcState(MovesSafePoints: true));
+        _pd.NoteTidb(new TidbGcConstraints(MovesSafePoints: true));
         Assert.Equal(0ul, Begin());
         Assert.Equal(0ul, Ask<GetGCStateResponse>(new GetGCStateRequest()).LifeTimeMillis);
-        _pd.NoteTidb(new TidbGcState(MovesSafePoints: false));
+        _pd.NoteTidb(new TidbGcConstraints(MovesSafePoints: false));
         Assert.Equal(At(_wall - 10 * Minute), Run());
     }
 
@@ -94,7 +94,7 @@ public sealed class GcPolicyTests
                 Version = 1,
             };
             keys.Write(pair);
-            _pd.NoteTidb(TidbGcState.In(keys));
+            _pd.NoteTidb(TidbGcConstraints.In(keys));
         }
     }
 
@@ -102,7 +102,7 @@ public sealed class GcPolicyTests
     public void GC_safe_point_of_TiDB_waits_until_PD_has_resolved_the_locks_in_keyspaces()
     {
         Issue();
-        _pd.NoteTidb(new TidbGcState(MovesSafePoints: true));
+        _pd.NoteTidb(new TidbGcConstraints(MovesSafePoints: true));
         var update = new UpdateGCSafePointRequest { SafePoint = At(_wall - 60 * Minute) };
         Assert.Equal(0ul, Ask<UpdateGCSafePointResponse>(update).NewSafePoint);
         Assert.Equal(update.SafePoint, Run());
@@ -113,7 +113,7 @@ public sealed class GcPolicyTests
     [Fact]
     public void Barrier_holds_the_safe_point_of_TiDB_back()
     {
-        _pd.NoteTidb(new TidbGcState(MovesSafePoints: true));
+        _pd.NoteTidb(new TidbGcConstraints(MovesSafePoints: true));
         var barrier = At(_wall - 60 * Minute);
         Ask<SetGCBarrierResponse>(
             new SetGCBarrierRequest
@@ -241,7 +241,7 @@ public sealed class GcPolicyTests
 
     private ulong Begin()
     {
-        var decision = _pd.Process(BeginGc.Instance, Now, _wall)!.Value;
+        var decision = _pd.Process(StartGcIfDue.Instance, Now, _wall)!.Value;
         Persist(decision.Events);
         return Assert.IsType<AdvanceTxnSafePointResponse>(decision.Response).NewTxnSafePoint;
     }

@@ -18,9 +18,9 @@ public sealed class KeyspacesTests
     private readonly List<IMessage> _journal = [];
     private PdState _pd = null!;
 
-    public KeyspacesTests() => Found(APIVersion.V2);
+    public KeyspacesTests() => BootstrapIn(APIVersion.V2);
 
-    private void Found(APIVersion mode)
+    private void BootstrapIn(APIVersion mode)
     {
         _journal.Clear();
         _pd = New(1, mode);
@@ -106,7 +106,7 @@ public sealed class KeyspacesTests
     public void First_write_in_API_mode_V1_decides_the_kind_of_keys()
     {
         Assert.Equal(ErrorType.InvalidValue, Choose(KeyKind.Raw).Header.Error.Type);
-        Found(APIVersion.V1);
+        BootstrapIn(APIVersion.V1);
         Assert.Equal(ErrorType.InvalidValue, Choose(KeyKind.Unknown).Header.Error.Type);
         Assert.Equal(KeyKind.Unknown, Identity().KeyKind);
         Assert.Equal(KeyKind.Transactional, Choose(KeyKind.Transactional).KeyKind);
@@ -389,7 +389,7 @@ public sealed class KeyspacesTests
     [InlineData(APIVersion.V1Ttl)]
     public void Keyspace_creation_is_refused_in_API_modes_without_keyspaces(APIVersion mode)
     {
-        Found(mode);
+        BootstrapIn(mode);
         Assert.Contains("v2", Create("k").Header.Error.Message);
         Assert.Equal(["0 DEFAULT Enabled"], List());
     }

@@ -167,7 +167,7 @@ public sealed class PdFuzzTests
         }
 
         /// <summary>Answers PD's request for a store's peers with random regions.</summary>
-        private void Respond(StoreCall call)
+        private void Respond(MessageToStore call)
         {
             var requests = new RandomRequests(_random, _pd.Regions);
             var regions = Enumerable

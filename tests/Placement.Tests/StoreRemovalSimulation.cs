@@ -281,7 +281,7 @@ internal sealed class StoreRemovalSimulation
             NewRegionId = ids.Ids[0].NewRegionId,
             NewPeerIds = { ids.Ids[0].NewPeerIds },
         };
-        var (error, regions, _) = RegionState.Split(
+        var (error, regions, _) = RegionTransitions.Split(
             region.Config,
             new BatchSplitRequest { RightDerive = true, Requests = { request } }
         );
@@ -393,7 +393,7 @@ internal sealed class StoreRemovalSimulation
     {
         if (!HasQuorum(region.Config))
             return;
-        var (error, next) = RegionState.ChangePeers(region.Config, request);
+        var (error, next) = RegionTransitions.ChangePeers(region.Config, request);
         Assert.True(error is null, $"a step makes no sense: {error}");
         region.Empty.UnionWith(next.Peers.Where(p => region.Config.Peers.All(q => q.Id != p.Id)).Select(p => p.Id));
         region.Config = next;

@@ -14,7 +14,7 @@ public sealed class TimestampOracleTests
     private long _wall = Epoch;
     private TimeSpan _suspended;
 
-    private LeaseTime Now => new(_now, DateTimeOffset.UnixEpoch + _now + _suspended);
+    private LeaseClockReading Now => new(_now, DateTimeOffset.UnixEpoch + _now + _suspended);
 
     private static string Show(long timestamp) =>
         $"{TimestampLayout.Physical(timestamp) - Epoch}.{TimestampLayout.Logical(timestamp)}";

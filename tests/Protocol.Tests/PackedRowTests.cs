@@ -25,7 +25,7 @@ public sealed class PackedRowTests
         Assert.Equal(value, row.Value.ToArray());
         Assert.Equal((validUntil, packed.Length), (row.ValidUntil, row.Bytes.Length));
         for (var length = 1; length < packed.Length; length++)
-            Assert.Throws<InvalidDataException>(() => RowSum.Of(packed.AsSpan(0, length)));
+            Assert.Throws<InvalidDataException>(() => RowsChecksum.Of(packed.AsSpan(0, length)));
     }
 
     [Theory]
@@ -33,17 +33,20 @@ public sealed class PackedRowTests
     [InlineData("818080801000006B")]
     [InlineData("0100FFFFFFFFFFFFFFFFFF016B")]
     public void Number_that_overflows_is_refused(string hex) =>
-        Assert.Throws<InvalidDataException>(() => RowSum.Of(Convert.FromHexString(hex)));
+        Assert.Throws<InvalidDataException>(() => RowsChecksum.Of(Convert.FromHexString(hex)));
 
     [Fact]
     public void Sum_ignores_the_order_but_not_expiry_times_or_the_end_of_a_key()
     {
         var lasting = Pack("a"u8, "bc"u8, 0);
         var expiring = Pack("a"u8, "bc"u8, 5);
-        Assert.Equal(RowSum.Of(expiring) + RowSum.Of(lasting), RowSum.Of([.. lasting, .. expiring], aliveAt: 5));
-        Assert.Equal(RowSum.Of(lasting), RowSum.Of([.. lasting, .. expiring], aliveAt: 6));
-        Assert.NotEqual(RowSum.Of(lasting), RowSum.Of(expiring));
-        Assert.NotEqual(RowSum.Of(lasting), RowSum.Of(Pack("ab"u8, "c"u8, 0)));
+        Assert.Equal(
+            RowsChecksum.Of(expiring) + RowsChecksum.Of(lasting),
+            RowsChecksum.Of([.. lasting, .. expiring], aliveAt: 5)
+        );
+        Assert.Equal(RowsChecksum.Of(lasting), RowsChecksum.Of([.. lasting, .. expiring], aliveAt: 6));
+        Assert.NotEqual(RowsChecksum.Of(lasting), RowsChecksum.Of(expiring));
+        Assert.NotEqual(RowsChecksum.Of(lasting), RowsChecksum.Of(Pack("ab"u8, "c"u8, 0)));
     }
 
     private static byte[] Pack(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, long validUntil) =>

@@ -47,7 +47,7 @@ public class RegionErrorsTests
 
     [Theory]
     [InlineData(7ul, "region 7 has no known leader")]
-    [InlineData(RegionNames.MetaGroupId, "the meta group has no known leader")]
+    [InlineData(RegionDisplayNames.MetaGroupId, "the meta group has no known leader")]
     public void Message_names_a_region_by_its_id_and_the_meta_group_in_words(ulong regionId, string expected) =>
         Assert.Equal(expected, RegionErrors.NotLeader(regionId, null).Message);
 

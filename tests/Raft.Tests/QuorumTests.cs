@@ -72,7 +72,7 @@ public class QuorumTests
             Prop.ForAll<byte[], bool?[]>(
                 (values, votes) =>
                 {
-                    var config = GroupConfig.From(
+                    var config = MembershipConfig.From(
                         new Protocol.Eraftpb.ConfState { Voters = { 1, 2, 3 }, VotersOutgoing = { 3, 4, 5, 6 } }
                     );
                     ulong Value(ulong id) => (int)id < values.Length ? values[id] : 0UL;

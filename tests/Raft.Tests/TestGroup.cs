@@ -76,7 +76,7 @@ internal sealed class TestGroup
     /// <summary>
     /// Returns the support that the stores of two peers give each other. It outlasts a cut by an election timeout.
     /// </summary>
-    public StoreSupport SupportBetween(ulong a, ulong b) => SupportOver(LinkOf(a, b));
+    public LivenessSupport SupportBetween(ulong a, ulong b) => SupportOver(LinkOf(a, b));
 
     /// <summary>Ends the promises that a peer has made or got.</summary>
     public void BeginEpochs(ulong id)
@@ -172,13 +172,13 @@ internal sealed class TestGroup
         Peers[id] = new TestPeer(this, config, confState, index, term);
     }
 
-    private StoreSupport SupportOver(Link link)
+    private LivenessSupport SupportOver(Link link)
     {
         var heardAt = link.CutAt ?? Now;
         if (Now >= heardAt + Config.ElectionTimeout)
-            return StoreSupport.None;
+            return LivenessSupport.None;
         var until = heardAt + Config.ElectionTimeout * (1 - Config.ClockDriftBound);
-        return new StoreSupport(link.Epoch, until, until.Ticks);
+        return new LivenessSupport(link.Epoch, until, until.Ticks);
     }
 
     private Link LinkOf(ulong a, ulong b)

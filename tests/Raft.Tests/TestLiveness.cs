@@ -42,8 +42,8 @@ internal sealed class TestLiveness(TestGroup group, ulong id) : IPeerLiveness
 
     public void StepDown() => Lead(0, []);
 
-    public StoreSupport SupportFrom(ulong followerId) =>
+    public LivenessSupport SupportFrom(ulong followerId) =>
         _followers.Any(follower => follower.Id == followerId)
             ? group.SupportBetween(id, followerId)
-            : StoreSupport.None;
+            : LivenessSupport.None;
 }

@@ -49,7 +49,7 @@ public sealed class ImportFenceTests
     [Fact]
     public void Region_in_a_flashback_is_not_closed()
     {
-        var region = RegionState.WithFlashback(new Region { RegionEpoch = new RegionEpoch() }, 3);
+        var region = RegionTransitions.WithFlashback(new Region { RegionEpoch = new RegionEpoch() }, 3);
         Assert.NotNull(
             ImportFence.Apply(region, new Fence { ImportId = 5, Change = Change.Close }).Refusal?.FlashbackInProgress
         );

@@ -23,7 +23,12 @@ public class PublicSurfaceTests
     [Fact]
     public void Protocol_exposes_only_the_messages_of_the_actor_protocol()
     {
-        FileDescriptor[] roots = [KvrpcpbReflection.Descriptor, TxnSessionsReflection.Descriptor, WatchesReflection.Descriptor];
+        FileDescriptor[] roots =
+        [
+            KvrpcpbReflection.Descriptor,
+            TxnSessionsReflection.Descriptor,
+            WatchesReflection.Descriptor,
+        ];
         var files = roots.SelectMany(WithImports).ToList();
         Type[] expected =
         [
@@ -35,8 +40,13 @@ public class PublicSurfaceTests
         ];
 
         // protoc generates a class such as KvrpcpbReflection for each file.
-        var exposed = typeof(RawGetRequest).Assembly.ExportedTypes.Where(type => !type.IsNested && !type.Name.EndsWith("Reflection"));
-        Assert.Equal(expected.Select(type => type.FullName).Distinct().Order(), exposed.Select(type => type.FullName).Order());
+        var exposed = typeof(RawGetRequest).Assembly.ExportedTypes.Where(type =>
+            !type.IsNested && !type.Name.EndsWith("Reflection")
+        );
+        Assert.Equal(
+            expected.Select(type => type.FullName).Distinct().Order(),
+            exposed.Select(type => type.FullName).Order()
+        );
     }
 
     private static IEnumerable<FileDescriptor> WithImports(FileDescriptor file) =>

@@ -228,7 +228,7 @@ internal sealed partial class SimNode
 
     // ---- log and snapshots
 
-    private void ReadLog(LogRead read)
+    private void ReadLog(LogReadRequest read)
     {
         _world.Coverage.Count(read.For == Id ? "journal reads for the applier" : "journal reads for followers");
         Post(DiskLatency, () =>

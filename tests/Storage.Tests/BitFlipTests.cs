@@ -300,7 +300,7 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
                 var payload = new byte[random.Next(400, 800)];
                 random.NextBytes(payload);
                 var number = (round - 1) * 50 + (i + 2) / 3;
-                var record = JournalRecords.Encode(new StoredEvent(number, 1, "", "", "", 0, payload));
+                var record = JournalRecordCodec.Encode(new StoredEvent(number, 1, "", "", "", 0, payload));
                 appends.Add(_store.Engines.Journal.AppendAsync(id, [(number, record)]));
             }
 

@@ -93,9 +93,7 @@ public sealed class DamagedLogTests : IDisposable
             var flipped = whole.ToArray();
             flipped[at] ^= (byte)(1 << at % 8);
             await File.WriteAllBytesAsync(log, flipped);
-            var refusal = Assert.Throws<CorruptionException>(() =>
-                WriteAheadLog.CutTornEnd(Path.GetDirectoryName(log)!)
-            );
+            var refusal = Assert.Throws<CorruptionException>(() => WalVerifier.CutTornEnd(Path.GetDirectoryName(log)!));
             Assert.StartsWith($"corruption in {log}: offset ", refusal.Message);
         }
     }
@@ -111,7 +109,7 @@ public sealed class DamagedLogTests : IDisposable
         await AppendAsync(11, 200);
         var log = CopiedLog("raft");
         Flip(log, last + 30);
-        Assert.Equal(last, WriteAheadLog.CutTornEnd(Path.GetDirectoryName(log)!)!.Offset);
+        Assert.Equal(last, WalVerifier.CutTornEnd(Path.GetDirectoryName(log)!)!.Offset);
         Assert.Contains("durable writes are missing", Assert.Throws<CorruptionException>(() => _copy.Reopen()).Message);
     }
 
@@ -138,7 +136,7 @@ public sealed class DamagedLogTests : IDisposable
         // These records end near the end of a block, where the next header may just fit or not.
         for (var n = 201; n <= 300; n++)
             await AppendAsync(n, 32_700 - random.Next(40));
-        Assert.Null(WriteAheadLog.CutTornEnd(Path.GetDirectoryName(CopiedLog("raft"))!));
+        Assert.Null(WalVerifier.CutTornEnd(Path.GetDirectoryName(CopiedLog("raft"))!));
     }
 
     [Fact]
@@ -327,7 +325,7 @@ public sealed class DamagedLogTests : IDisposable
         _markBeforeLastSync = Bytes(Path.Combine(_store.Directory, "raft.mark"));
         return _store.Engines.Journal.AppendAsync(
             "a",
-            [(n, JournalRecords.Encode(new StoredEvent(n, 1, "", "", "", 0, new byte[bytes])))]
+            [(n, JournalRecordCodec.Encode(new StoredEvent(n, 1, "", "", "", 0, new byte[bytes])))]
         );
     }
 

@@ -80,7 +80,7 @@ public sealed class JournalEngineTests : IDisposable
         await _store.Engines.Journal.SaveSnapshotAsync(
             "a",
             2,
-            JournalRecords.Encode(new StoredSnapshot(2, 1, "", 0, default))
+            JournalRecordCodec.Encode(new StoredSnapshot(2, 1, "", 0, default))
         );
         await _store.Engines.Journal.DeleteEventsToAsync("a", 1);
         await _store.Engines.Journal.PurgeAsync("a");
@@ -194,7 +194,7 @@ public sealed class JournalEngineTests : IDisposable
             await journal.SaveSnapshotAsync(
                 "a",
                 n,
-                JournalRecords.Encode(new StoredSnapshot(n, 7, "m", n * 100, TestStore.Bytes($"state {n}")))
+                JournalRecordCodec.Encode(new StoredSnapshot(n, 7, "m", n * 100, TestStore.Bytes($"state {n}")))
             );
         _store.Reopen();
         journal = _store.Engines.Journal;
@@ -224,7 +224,7 @@ public sealed class JournalEngineTests : IDisposable
                 .Select(n =>
                     (
                         n,
-                        JournalRecords.Encode(
+                        JournalRecordCodec.Encode(
                             new StoredEvent(
                                 n,
                                 1000,

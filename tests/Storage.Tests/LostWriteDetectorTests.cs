@@ -102,7 +102,7 @@ public sealed class LostWriteDetectorTests
         private List<JournalPosition> _firstWrites = [];
         private ulong _lastWrite;
         private ObservedPositions _saved = new();
-        private JournalHistory _history = null!;
+        private JournalIncarnations _history = null!;
         private LostWriteDetector _lostWriteDetector = null!;
 
         public Node(Random random)
@@ -118,7 +118,7 @@ public sealed class LostWriteDetectorTests
                 .. _firstWrites,
                 new() { Incarnation = (ulong)_random.NextInt64(1, long.MaxValue), Number = ++_lastWrite },
             ];
-            _history = new JournalHistory(_firstWrites);
+            _history = new JournalIncarnations(_firstWrites);
             _lostWriteDetector = new LostWriteDetector(_history, _saved);
         }
 

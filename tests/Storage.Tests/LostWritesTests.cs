@@ -229,7 +229,8 @@ public sealed class LostWritesTests : IDisposable
     private static string[] LogsOf(TestStore store, string engine) =>
         Directory.GetFiles(Path.Combine(store.Directory, engine), "*.log");
 
-    private static byte[] Event(long n) => JournalRecords.Encode(new StoredEvent(n, 1, "", "", "", 0, new byte[100]));
+    private static byte[] Event(long n) =>
+        JournalRecordCodec.Encode(new StoredEvent(n, 1, "", "", "", 0, new byte[100]));
 
     private static void AssertRefused(TestStore store, string engine) =>
         Assert.StartsWith(

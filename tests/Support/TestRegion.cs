@@ -16,7 +16,7 @@ internal sealed class TestRegion
     private const int Places = 100;
 
     private Region _region = new() { Id = 1 };
-    private ProposedWrites _proposed = new(Places);
+    private WriteTimestampCache _proposed = new(Places);
     private RecentWriteFilter? _known;
 
     private readonly EmptyRangeCache _cleared = new(minKeys: 1);
@@ -31,7 +31,7 @@ internal sealed class TestRegion
     /// Changes the leader. The new one knows of earlier writes only that they are no newer than a timestamp.
     /// </summary>
     public void ChangeLeader(ulong issuedTs) =>
-        _known = new RecentWriteFilter(_proposed = new ProposedWrites(Places), issuedTs);
+        _known = new RecentWriteFilter(_proposed = new WriteTimestampCache(Places), issuedTs);
 
     /// <summary>Limits the next commands to a region's range.</summary>
     public void SetRange(Region region) =>
@@ -53,7 +53,9 @@ internal sealed class TestRegion
         int maxSteps = int.MaxValue
     )
     {
-        var (command, refusal) = TxnCommands.Create(message, (key, bytes) => RequestLimits.CheckEntry(key.Span, bytes));
+        var (command, refusal) = TxnCommandFactory.Create(message, (key, bytes) =>
+            RequestLimits.CheckEntry(key.Span, bytes)
+        );
         if (command is null)
             return (null, 0, refusal);
         for (var steps = 1; ; steps++)
@@ -64,7 +66,7 @@ internal sealed class TestRegion
             Apply(command, WritesOf(decision));
             if (decision is TxnDecision.SetFlashback guard)
             {
-                _region = RegionState.WithFlashback(_region, guard.StartTs);
+                _region = RegionTransitions.WithFlashback(_region, guard.StartTs);
                 decision = guard.Then;
             }
             if (decision is not TxnDecision.Next next || steps == maxSteps)
@@ -99,7 +101,7 @@ internal sealed class TestRegion
         return decision is TxnDecision.CommitAboveReads decided ? decided.ChooseCommitTs(HighestReadTs) : decision;
     }
 
-    private static TxnWrites? WritesOf(TxnDecision decision) =>
+    private static TxnWriteBatch? WritesOf(TxnDecision decision) =>
         decision switch
         {
             TxnDecision.Respond response => response.Writes,
@@ -107,13 +109,13 @@ internal sealed class TestRegion
             _ => null,
         };
 
-    private void Apply(TxnCommand command, TxnWrites? writes)
+    private void Apply(TxnCommand command, TxnWriteBatch? writes)
     {
         for (var i = 1; i < command.Keys.Count; i++)
             Assert.True(KeyRanges.Compare(command.Keys[i - 1], command.Keys[i]) < 0);
         Assert.InRange(writes?.Bytes ?? 0, 0, RequestLimits.MaxEntryBytes);
         if (writes?.GcSafePoint > _region.GcSafePoint)
-            _region = RegionState.WithSafePoint(_region, writes.GcSafePoint);
+            _region = RegionTransitions.WithSafePoint(_region, writes.GcSafePoint);
         foreach (var mutation in writes?.Mutations ?? [])
         {
             var key = mutation.Put?.Key ?? mutation.Delete.Key;

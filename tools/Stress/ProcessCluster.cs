@@ -97,7 +97,7 @@ internal sealed class ProcessCluster : IAsyncDisposable
             return;
         await using var client = await ConnectAsync(new TikvClientOptions { CallTimeout = _timeout }, cancellation);
         await client.Admin.Sites.SetAsync(_plan, cancellation);
-        await SiteProgress.WaitAsync(client.Admin, _plan, _timeout, null, cancellation);
+        await SitePlanProgress.WaitAsync(client.Admin, _plan, _timeout, null, cancellation);
     }
 
     /// <summary>Waits until a linearizable read of every region succeeds.</summary>
@@ -188,7 +188,7 @@ internal sealed class ProcessCluster : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await Task.WhenAll(_nodes.Select(n => n.StopAsync(handsOver: false)));
+        await Task.WhenAll(_nodes.Select(n => n.StopAsync(transfersLeaders: false)));
         foreach (var node in _nodes)
             node.Dispose();
     }

@@ -65,7 +65,7 @@ internal sealed class OverloadReport(IReadOnlyList<OverloadStep> steps)
     }
 
     /// <summary>Returns the elements of a panel, relative to the point where its axes meet.</summary>
-    private IEnumerable<FormattableString> Panel(OverloadKind kind, List<LoadResult> loads)
+    private IEnumerable<FormattableString> Panel(OverloadKind kind, List<WorkloadResult> loads)
     {
         var best = BestRateOf(kind);
         var highest = loads.Max(load => load.Options.Rate!.Value);

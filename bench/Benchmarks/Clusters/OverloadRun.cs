@@ -13,7 +13,7 @@ namespace TiKvActors.Benchmarks.Clusters;
 /// <param name="PeakMemoryBytes">The highest resident memory of a node, in this step or an earlier one.</param>
 internal sealed record OverloadStep(
     OverloadKind Kind,
-    LoadResult Load,
+    WorkloadResult Load,
     ReadProbe.Result Reads,
     int Elections,
     long PeakMemoryBytes

@@ -260,7 +260,7 @@ internal sealed class SitesRun(
         )
             Report(status.Scheduler.Name, $"{status.Finding}");
 
-        Task<LoadResult> WriteAsync(double seconds) =>
+        Task<WorkloadResult> WriteAsync(double seconds) =>
             LoadAsync(
                 clients: 4,
                 warmup: 0,
@@ -276,7 +276,7 @@ internal sealed class SitesRun(
         await SettleAsync(plan);
     }
 
-    private Task SettleAsync(SitePlan plan) => SiteProgress.WaitAsync(inB.Admin, plan, _timeout, null, stop);
+    private Task SettleAsync(SitePlan plan) => SitePlanProgress.WaitAsync(inB.Admin, plan, _timeout, null, stop);
 
     private async Task CommitAsync(TikvClient client, params byte[][] keys)
     {
@@ -289,7 +289,7 @@ internal sealed class SitesRun(
     private async Task TimeAsync(string name, Func<byte[], Task> operation) =>
         Report(name, $"{Describe(await LoadAsync(clients: 1, warmup: 2, seconds: 6, (key, _, _) => operation(key)))}");
 
-    private Task<LoadResult> LoadAsync(
+    private Task<WorkloadResult> LoadAsync(
         int clients,
         double warmup,
         double seconds,
@@ -310,7 +310,7 @@ internal sealed class SitesRun(
         return LoadGenerator.RunAsync(load, LoadGenerator.Only(operation), null, stop);
     }
 
-    private static FormattableString Describe(LoadResult load)
+    private static FormattableString Describe(WorkloadResult load)
     {
         var median = load.Latencies.Percentile(0.5).TotalMilliseconds;
         var slow = load.Latencies.Percentile(0.99).TotalMilliseconds;

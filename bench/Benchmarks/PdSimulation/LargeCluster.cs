@@ -117,8 +117,8 @@ internal sealed class LargeCluster
             [
                 BalanceLeader.Name,
                 BalanceRegion.Name,
-                HotRegions.Reads,
-                HotRegions.Writes,
+                HotRegionScheduler.Reads,
+                HotRegionScheduler.Writes,
                 SchedulerTable.EvictSlowStore,
             ],
             SplitsKeyspaces = true,
@@ -419,7 +419,7 @@ internal sealed class LargeCluster
         if (_regions[index].ConfVer != confVer)
             return;
         var before = Region.Parser.ParseFrom(_regions[index].Config);
-        var (error, after) = RegionState.ChangePeers(before, request);
+        var (error, after) = RegionTransitions.ChangePeers(before, request);
         if (error is not null)
             throw new InvalidOperationException($"PD's step for region {before} is impossible: {error}");
         _regions[index].Config = after.ToByteArray();

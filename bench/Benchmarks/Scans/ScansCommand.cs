@@ -132,7 +132,7 @@ Example: ./tkv measure scans --keys 200000
             expectedKeys: 1,
             cleared: cleared
         );
-        if (scanner.MoveNext() != ScanStep.Row)
+        if (scanner.MoveNext() != ScanStopReason.Row)
             throw new InvalidOperationException("the last key was not found, although it was not deleted");
         var milliseconds = (Process.GetCurrentProcess().TotalProcessorTime - cpu).TotalMilliseconds;
         Console.WriteLine(
@@ -148,7 +148,7 @@ Example: ./tkv measure scans --keys 200000
         using var scanner = new SnapshotScanner(snapshot, new ReadView(100), [], [], isReverse, keysOnly);
         var found = 0;
         var page = new ScanResponse();
-        while (scanner.MoveNext() == ScanStep.Row)
+        while (scanner.MoveNext() == ScanStopReason.Row)
         {
             page.Pairs.Add(
                 new KvPair

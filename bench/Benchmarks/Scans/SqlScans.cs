@@ -72,7 +72,7 @@ internal sealed class SqlScans(DataEngine data, int rows) : IResponder
         var start = ByteString.CopyFrom(SalesTable.Key(0));
         var end = ByteString.CopyFrom(SalesTable.Key(rows));
         request.Ranges.Add([new() { Start = start, End = end }]);
-        var scope = new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEvents.None);
+        var scope = new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEventListener.None);
         var (read, _) = new RequestFactory(_clock, new PdTime(_clock), Random.Shared).Create(
             request,
             TimeSpan.MaxValue,

@@ -15,7 +15,7 @@ internal sealed class BackupRunner : UntypedActor
 {
     private sealed record ImportFinished(Import Import, Exception? Failure);
 
-    private readonly IBackupClient? _client = NodeBackups.Get(Context.System).Client;
+    private readonly IBackupClient? _client = BackupClientExtension.Get(Context.System).Client;
     private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private readonly Dictionary<string, CancellationTokenSource> _backups = [];
     private readonly Dictionary<string, CancellationTokenSource> _logBackups = [];

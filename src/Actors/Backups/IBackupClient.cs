@@ -45,15 +45,16 @@ internal interface IBackupClient
 }
 
 /// <summary>Holds the <see cref="IBackupClient"/> of an actor system.</summary>
-internal sealed class NodeBackups : IExtension
+internal sealed class BackupClientExtension : IExtension
 {
     /// <summary>Set before the node starts. Null if the node has no client ports.</summary>
     public IBackupClient? Client { get; set; }
 
-    public static NodeBackups Get(ActorSystem system) => system.WithExtension<NodeBackups, Provider>();
+    public static BackupClientExtension Get(ActorSystem system) =>
+        system.WithExtension<BackupClientExtension, Provider>();
 
-    private sealed class Provider : ExtensionIdProvider<NodeBackups>
+    private sealed class Provider : ExtensionIdProvider<BackupClientExtension>
     {
-        public override NodeBackups CreateExtension(ExtendedActorSystem system) => new();
+        public override BackupClientExtension CreateExtension(ExtendedActorSystem system) => new();
     }
 }

@@ -41,7 +41,7 @@ internal sealed record PdSettings(
         Config.InitialStores == AutoInitialStores
             ? Config with
             {
-                InitialStores = Math.Clamp(Math.Min(pdNodes, (int)Config.MaxReplicas), 1, ReplicaCount.Safe),
+                InitialStores = Math.Clamp(Math.Min(pdNodes, (int)Config.MaxReplicas), 1, MaxReplicasSetting.Safe),
             }
             : Config;
 }

@@ -17,7 +17,7 @@ internal sealed class NodeMonitoringData : Setup, IExtension
     /// <summary>The time by which values expire on this node, and which PD's timestamps follow.</summary>
     internal ClusterWallClock Time { get; } = new(TimeProvider.System);
 
-    internal NodeHistory History { get; } = new();
+    internal NodeMetricHistory History { get; } = new();
 
     internal EventLog Events { get; } = new(TimeProvider.System);
 

@@ -12,7 +12,7 @@ namespace TiKvActors.Actors.Diagnostics;
 /// Records elections, splits and merges, each on one node only. Null for callers that are not peers.
 /// </param>
 /// <param name="storeId">The id of the peer's store, or of its meta group member.</param>
-internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ulong storeId = 0) : IRegionEvents
+internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ulong storeId = 0) : IRegionEventListener
 {
     public void BecameLeader(ulong regionId, ulong peerId, ulong term, bool isFirst)
     {
@@ -153,14 +153,14 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
             peerId
         );
 
-    public void RaftDecided(ulong regionId, ulong peerId, RaftEvent decision)
+    public void RaftDecided(ulong regionId, ulong peerId, RaftDebugEvent decision)
     {
         if (!log.IsDebugEnabled)
             return;
         var (kind, reason, state, otherPeerId, message) = decision;
         switch (kind)
         {
-            case RaftEventKind.VoteRefused:
+            case RaftDebugEventKind.VoteRefused:
                 log.RegionDebug(
                     "TKA214 Region {RegionId}: peer {PeerId} refused {MessageType} of term {MessageTerm} from peer "
                         + "{OtherPeerId}: {Reason}",
@@ -172,7 +172,7 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
                     reason
                 );
                 break;
-            case RaftEventKind.MessageIgnored:
+            case RaftDebugEventKind.MessageIgnored:
                 log.RegionDebug(
                     "TKA215 Region {RegionId}: peer {PeerId} in term {Term} ignored {MessageType} of term "
                         + "{MessageTerm} from peer {OtherPeerId}",
@@ -184,7 +184,7 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
                     otherPeerId
                 );
                 break;
-            case RaftEventKind.CampaignRefused:
+            case RaftDebugEventKind.CampaignRefused:
                 log.RegionDebug(
                     "TKA216 Region {RegionId}: peer {PeerId} did not campaign in term {Term}: {Reason}",
                     regionId,
@@ -193,7 +193,7 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
                     reason
                 );
                 break;
-            case RaftEventKind.AppendRejected:
+            case RaftDebugEventKind.AppendRejected:
                 log.RegionDebug(
                     "TKA217 Region {RegionId}: peer {PeerId} rejected entries from peer {OtherPeerId} "
                         + "that follow entry {Index} of term {EntryTerm}: {Reason}",
@@ -205,7 +205,7 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
                     reason
                 );
                 break;
-            case RaftEventKind.SteppedDown when message is not null:
+            case RaftDebugEventKind.SteppedDown when message is not null:
                 log.RegionDebug(
                     "TKA218 Region {RegionId}: peer {PeerId} stepped down as {Role} of term {Term} "
                         + "after a message from peer {OtherPeerId}: {Reason}",
@@ -217,7 +217,7 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
                     reason
                 );
                 break;
-            case RaftEventKind.SteppedDown:
+            case RaftDebugEventKind.SteppedDown:
                 log.RegionDebug(
                     "TKA218 Region {RegionId}: peer {PeerId} stepped down as {Role} of term {Term}: {Reason}",
                     regionId,
@@ -227,7 +227,7 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
                     reason
                 );
                 break;
-            case RaftEventKind.TransferAborted:
+            case RaftDebugEventKind.TransferAborted:
                 log.RegionDebug(
                     "TKA219 Region {RegionId}: peer {PeerId} aborted the leader transfer to peer {OtherPeerId} in "
                         + "term {Term}: {Reason}",

@@ -24,7 +24,7 @@ internal sealed class KeyKindGuard(IActorRef gateway, GatewaySettings settings)
     private List<Waiting> _waiting = [];
 
     /// <returns>True if the request may continue. False if it was refused, or has to wait.</returns>
-    public bool Admit(IRegionRequest message, RegionRequest request, RequestScope scope, ServingStore store)
+    public bool Admit(IRegionRequest message, RegionRequest request, RequestScope scope, StoreHandle store)
     {
         var kind = RequestFactory.KeysOf(message);
         if (kind == KeyKind.Unknown || kind == store.Keys.KeyKind)

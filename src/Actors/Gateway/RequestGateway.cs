@@ -75,7 +75,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
 
     protected override void OnReceive(object message)
     {
-        if (message is MeteredRequest metered)
+        if (message is MemoryTrackedRequest metered)
             Handle(metered.Request, new ResponseMemory(metered.Memory, IsMetered: true), metered.ArrivedAt);
         else
             Handle(message, new ResponseMemory(_responses, IsMetered: false), node.RequestMonitor.Time.GetTimestamp());
@@ -100,7 +100,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
                 Sender.Tell(Progress?.Check(request) ?? new CheckLeaderResponse { Ts = request.Ts });
                 break;
             case GetLockWaitInfoRequest:
-                LockWaitInfo.RunAsync(node.Store?.Router, settings.Gateway.AttemptTimeout).PipeTo(Sender);
+                LockWaitInfoHandler.RunAsync(node.Store?.Router, settings.Gateway.AttemptTimeout).PipeTo(Sender);
                 break;
             case StoreSafeTSRequest { KeyRange: var range }:
                 Sender.Tell(
@@ -114,12 +114,12 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
                 );
                 break;
             case IRegionRequest request:
-                Accept(request, new DirectResponder(Sender, memory), arrivedAt);
+                Accept(request, new UnaryResponder(Sender, memory), arrivedAt);
                 ScheduleSendToPeers();
                 break;
             case LocalSubrequest part:
                 var ofPart = part.Memory is { } account ? new ResponseMemory(account, IsMetered: true) : memory;
-                Accept(part.Request, new DirectResponder(Sender, ofPart), arrivedAt, isAdmitted: true);
+                Accept(part.Request, new UnaryResponder(Sender, ofPart), arrivedAt, isAdmitted: true);
                 ScheduleSendToPeers();
                 break;
             case MailboxDrained:
@@ -206,7 +206,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
 
         if (!isAdmitted)
         {
-            if (HeapMonitor.OfProcess.IsNearlyFull() && !StoreRequest.FinishesTransaction(message))
+            if (HeapMonitor.OfProcess.IsNearlyFull() && !KvAccessRule.FinishesTransaction(message))
             {
                 responder.Respond(Busy(message, HeapMonitor.OfProcess.Description));
                 return;
@@ -283,7 +283,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
     /// Returns whether an overloaded store has many such requests. They must not crowd out gets, commits and deletions.
     /// </summary>
     private static bool IsBacklogged(IRegionRequest message) =>
-        StoreRequest.AddsData(message)
+        KvAccessRule.AddsData(message)
         || message
             is PessimisticLockRequest
                 or IScanRequest
@@ -342,7 +342,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
         _byPeer.Clear();
     }
 
-    private RequestRouter NewRouter(ServingStore store) =>
+    private RequestRouter NewRouter(StoreHandle store) =>
         new(
             new ActorTransport(Context.System, _pd, settings.Gateway, store.ClusterId, store.StoreId, Self)
             {
@@ -353,7 +353,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
         );
 
     /// <summary>Routes the request of a raw client without a keyspace to the keyspace DEFAULT.</summary>
-    private void RouteApiV1(IRegionRequest message, RequestScope scope, ServingStore store, RequestTimeline? timeline)
+    private void RouteApiV1(IRegionRequest message, RequestScope scope, StoreHandle store, RequestTimeline? timeline)
     {
         var region = node.Counters.Leaderships.Find(message.Context!.RegionId);
         if (ApiV1Requests.CheckRegion(message.Context, region) is { } error)
@@ -374,7 +374,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
     private void Route(
         IRegionRequest message,
         RequestScope scope,
-        ServingStore store,
+        StoreHandle store,
         RequestTimeline? timeline,
         bool repeatsWrites
     )

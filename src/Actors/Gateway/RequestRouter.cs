@@ -114,11 +114,13 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
                 or SplitRegionRequest
                 or UnsafeDestroyRangeRequest;
 
-    private static CallKind KindOf(IRegionRequest request, bool repeatsWrites)
+    private static RetrySafety KindOf(IRegionRequest request, bool repeatsWrites)
     {
         if (!IsWrite(request))
-            return CallKind.Read;
-        return repeatsWrites && request is not RawCASRequest ? CallKind.IdempotentWrite : CallKind.ConditionalWrite;
+            return RetrySafety.Read;
+        return repeatsWrites && request is not RawCASRequest
+            ? RetrySafety.IdempotentWrite
+            : RetrySafety.ConditionalWrite;
     }
 
     private async Task<IMessage> RouteAsync(RoutedCall call, IRegionRequest request, int maxResponseBytes) =>
@@ -178,7 +180,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         int maxResponseBytes
     )
     {
-        var result = (IScanResponse)TikvResponses.ResponseTo(request);
+        var result = (IScanResponse)ResponseTypeLookup.ResponseTo(request);
         var cursor = request.Reverse
             ? new ScanCursor(request.EndKey, request.StartKey, reverse: true)
             : new ScanCursor(request.StartKey, request.EndKey, reverse: false);
@@ -267,8 +269,8 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         int maxResponseBytes
     )
     {
-        var result = (IPairsResponse)TikvResponses.ResponseTo(request);
-        var pairs = new BatchGetPairs(result.Rows, maxResponseBytes);
+        var result = (IPairsResponse)ResponseTypeLookup.ResponseTo(request);
+        var pairs = new BatchGetCollector(result.Rows, maxResponseBytes);
         await SendByRegionAsync<IPairsResponse>(
             call,
             keys,
@@ -332,7 +334,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
 
         return new SplitRegionResponse
         {
-            Regions = { regions.Values.OrderBy(r => r.StartKey, ByteStringOrder.Instance) },
+            Regions = { regions.Values.OrderBy(r => r.StartKey, ByteStringComparer.Instance) },
         };
     }
 
@@ -392,13 +394,13 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     private Task SendByRegionAsync<T>(
         RoutedCall routed,
         IEnumerable<ByteString> keys,
-        Func<IReadOnlyList<BatchItem>, IRegionRequest> build,
+        Func<IReadOnlyList<BatchKey>, IRegionRequest> build,
         Action<T>? take = null
     )
         where T : class, IRegionResponse =>
         new RegionBatcher(routed.Regions, transport.Environment).RunAsync(
             routed.Call,
-            BatchItem.Of(keys),
+            BatchKey.Of(keys),
             async (call, region, share) =>
             {
                 if (

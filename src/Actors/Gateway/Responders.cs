@@ -12,13 +12,13 @@ namespace TiKvActors.Actors.Gateway;
 
 /// <summary>Tracks the memory that the responses to one sender have reserved.</summary>
 /// <param name="IsMetered">
-/// True if the sender releases the memory (<see cref="MeteredRequest"/>). Otherwise it is released when the response is
-/// sent.
+/// True if the sender releases the memory (<see cref="MemoryTrackedRequest"/>). Otherwise it is released when the
+/// response is sent.
 /// </param>
 internal readonly record struct ResponseMemory(MemoryAccount Account, bool IsMetered);
 
 /// <summary>Reserves the memory of one response.</summary>
-internal abstract class ReservingResponder(ResponseMemory memory) : IResponder
+internal abstract class MemoryReservingResponder(ResponseMemory memory) : IResponder
 {
     private const int LargeBytes = 1 << 20;
 
@@ -52,7 +52,7 @@ internal abstract class ReservingResponder(ResponseMemory memory) : IResponder
 }
 
 /// <summary>Responds to a request that did not come in a batch.</summary>
-internal sealed class DirectResponder(IActorRef sender, ResponseMemory memory) : ReservingResponder(memory)
+internal sealed class UnaryResponder(IActorRef sender, ResponseMemory memory) : MemoryReservingResponder(memory)
 {
     private IActorRef _sender = sender;
 
@@ -69,7 +69,7 @@ internal sealed class DirectResponder(IActorRef sender, ResponseMemory memory) :
 
 /// <summary>Responds to one request of a batch.</summary>
 internal sealed class BatchResponder(BatchResponseCollector replies, ulong requestId)
-    : ReservingResponder(replies.Memory)
+    : MemoryReservingResponder(replies.Memory)
 {
     public override void Respond(IMessage response)
     {
@@ -142,7 +142,7 @@ internal sealed class BatchResponseCollector(IActorRef sender, IActorRef gateway
             if (!memory.IsMetered)
                 memory.Account.Release(reserved);
             if (batch.RequestIds.Count > 0)
-                sender.Tell(memory.IsMetered ? new MeteredResponses(batch, reserved) : batch);
+                sender.Tell(memory.IsMetered ? new MemoryTrackedResponses(batch, reserved) : batch);
         }
     }
 }

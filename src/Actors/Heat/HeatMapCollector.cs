@@ -56,7 +56,7 @@ internal sealed class HeatMapCollector(
             case HeatRecordsRequest request:
                 Sender.Tell(_recorder.Respond(request));
                 break;
-            case HeatMapRequest request when HeatGrid.Validate(request) is null:
+            case HeatMapRequest request when HeatMapBuilder.Validate(request) is null:
                 GatherAsync(Context.System, FindNodes(), request).PipeTo(Sender);
                 break;
             default:
@@ -68,7 +68,7 @@ internal sealed class HeatMapCollector(
     private void ScheduleRecord() =>
         Timers.StartSingleTimer(nameof(Record), new Record(), HeatRecorder.UntilNextRecord(clock.UnixMilliseconds));
 
-    private static RegionLoadSample Read(Leadership leadership)
+    private static RegionLoadSample Read(SharedLeaderState leadership)
     {
         var load = leadership.TakeLoad();
         return new RegionLoadSample(
@@ -104,7 +104,7 @@ internal sealed class HeatMapCollector(
         // The grid is computed on the thread pool, even if all nodes have answered already.
         var responses = await Task.WhenAll(nodes.Select(node => AskAsync(system, node, query)))
             .ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        var map = HeatGrid.Join(request, [.. responses.OfType<HeatRecordsResponse>()]);
+        var map = HeatMapBuilder.Join(request, [.. responses.OfType<HeatRecordsResponse>()]);
         map.MissingNodes.Add(nodes.Where((_, i) => responses[i] is null));
         return map;
     }

@@ -11,7 +11,7 @@ internal sealed class NodeIdentity
 {
     private readonly Lock _gate = new();
     private readonly TaskCompletionSource _known = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private volatile LocalNode _node = new(new ClusterIdentity(), new MetaMemberList());
+    private volatile LocalNodeInfo _node = new(new ClusterIdentity(), new MetaMemberList());
 
     /// <summary>Completes when the directory has been read.</summary>
     public Task Known => _known.Task;
@@ -26,7 +26,7 @@ internal sealed class NodeIdentity
     public ulong GroupId => _node.GroupId;
 
     /// <returns>The node without its member list and view; null until the directory has been read.</returns>
-    public LocalNode? Describe() => Known.IsCompleted ? _node : null;
+    public LocalNodeInfo? Describe() => Known.IsCompleted ? _node : null;
 
     /// <summary>Sets the directory's member. Called when the directory has been read, and after each change.</summary>
     /// <param name="membership">Null if the directory has no member.</param>

@@ -154,7 +154,7 @@ internal sealed class RocksDbJournal(Config config) : AsyncWriteJournal
     private byte[] Encode(IPersistentRepresentation e)
     {
         var (serializerId, manifest, payload) = _codec.Encode(e.Payload);
-        return JournalRecords.Encode(
+        return JournalRecordCodec.Encode(
             new StoredEvent(
                 e.SequenceNr,
                 serializerId,

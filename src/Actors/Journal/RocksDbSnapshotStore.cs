@@ -52,7 +52,7 @@ internal sealed class RocksDbSnapshotStore(Config config) : SnapshotStore
         return _storage.Engines.Journal.SaveSnapshotAsync(
             metadata.PersistenceId,
             metadata.SequenceNr,
-            JournalRecords.Encode(stored)
+            JournalRecordCodec.Encode(stored)
         );
     }
 

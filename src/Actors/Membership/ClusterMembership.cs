@@ -35,7 +35,7 @@ internal sealed class ClusterMembership : IExtension
     private readonly IActorRef _actor;
     private volatile string _blocker = "";
     private volatile IReadOnlyList<string> _joinWarnings = [];
-    private volatile AcceptanceStatus _claim;
+    private volatile NodeAcceptance _claim;
 
     private ClusterMembership(ExtendedActorSystem system)
     {
@@ -49,7 +49,7 @@ internal sealed class ClusterMembership : IExtension
                     + $"whose members must all be named \"{SystemName}\". "
                     + "Rename it, or keep it and run the node in a second actor system with AddTikvNode or WithTikv"
             );
-        Owner = system.Settings.Setup.Get<NodeOwnerSetup>().GetOrElse(new NodeOwnerSetup());
+        Owner = system.Settings.Setup.Get<NodeRestartSetup>().GetOrElse(new NodeRestartSetup());
         var join = JoinConfig.Read(system.Settings.Config);
         Join = join with
         {
@@ -60,7 +60,7 @@ internal sealed class ClusterMembership : IExtension
             throw new ArgumentException(
                 $"{JoinSettings.Option} is empty: a node without the role pd needs the nodes of its cluster"
             );
-        _claim = Join.MayRunPd ? AcceptanceStatus.Awaited : AcceptanceStatus.Given;
+        _claim = Join.MayRunPd ? NodeAcceptance.Awaited : NodeAcceptance.Given;
         _cluster = AkkaCluster.Get(system);
         if (!_cluster.Settings.SeedNodes.IsEmpty)
             throw new ArgumentException(
@@ -125,7 +125,7 @@ internal sealed class ClusterMembership : IExtension
     }
 
     /// <inheritdoc cref="ClusterJoin.IsSettled"/>
-    internal AcceptanceStatus Claim
+    internal NodeAcceptance Claim
     {
         get => _claim;
         set => _claim = value;
@@ -133,7 +133,7 @@ internal sealed class ClusterMembership : IExtension
 
     internal JoinSettings Join { get; }
 
-    internal NodeOwnerSetup Owner { get; }
+    internal NodeRestartSetup Owner { get; }
 
     /// <summary>The host:port of each meta group member, as far as this node knows.</summary>
     public IReadOnlyList<string> PdNodes => [.. _group.Members.Select(m => m.Address)];

@@ -59,7 +59,7 @@ internal sealed class JoinDriver(
             _log.JoinListWrong(warning);
         membership.JoinWarnings = _join.Warnings;
         PublishBlocker(now);
-        membership.Claim = new AcceptanceStatus(_join.IsSettled && !_changesRole, _join.GroupError);
+        membership.Claim = new NodeAcceptance(_join.IsSettled && !_changesRole, _join.GroupError);
     }
 
     /// <summary>Completes the response to a probe, unless the node has not read its directory yet.</summary>
@@ -104,7 +104,7 @@ internal sealed class JoinDriver(
         _log.JoinWaits(_join.Blocker);
     }
 
-    private LocalNode? Describe(AkkaClusterView view) =>
+    private LocalNodeInfo? Describe(AkkaClusterView view) =>
         _group.Identity.Describe() is { } node ? node with { MemberList = _group.MemberList, View = view } : null;
 
     private void Perform(JoinAction action)

@@ -23,7 +23,7 @@ namespace TiKvActors.Actors.Membership;
 /// The actor <c>/system/tikv-membership</c>. Runs <see cref="ClusterFormation"/>: executes its actions, and passes in
 /// the time, the state of the Akka cluster, and the responses of the meta group and its voters. While the node is
 /// outside the cluster, this happens only after <see cref="ClusterJoin"/> has decided which cluster the node belongs
-/// to. Also removes members whose process has crashed, as <see cref="CrashedMembers"/> decides.
+/// to. Also removes members whose process has crashed, as <see cref="CrashedMemberDetector"/> decides.
 /// </summary>
 internal sealed class MembershipActor(
     AkkaCluster cluster,
@@ -48,7 +48,7 @@ internal sealed class MembershipActor(
     private const string ClientRole = "client";
 
     /// <summary>The response to <see cref="GetStatus"/>.</summary>
-    public sealed record Status(ClusterFormation.Step Step, MemberPhase Phase, ulong Incarnation);
+    public sealed record Status(ClusterFormation.Step Step, AkkaMemberPhase Phase, ulong Incarnation);
 
     public sealed class GetStatus
     {
@@ -79,13 +79,13 @@ internal sealed class MembershipActor(
         () => (ulong)Random.Shared.NextInt64()
     );
     private readonly JoinDriver _join = new(Context, Convert(cluster.SelfUniqueAddress), settings, membership);
-    private readonly CrashedMembers _crashed = new();
+    private readonly CrashedMemberDetector _crashed = new();
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
     private readonly MonotonicClock _clock = new(TimeProvider.System);
     private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private ClusterEvent.CurrentClusterState? _viewSource;
     private AkkaClusterView _view = AkkaClusterView.None;
-    private MemberPhase? _end;
+    private AkkaMemberPhase? _end;
     private bool _isLeader;
 
     public ITimerScheduler Timers { get; set; } = null!;
@@ -120,7 +120,7 @@ internal sealed class MembershipActor(
             case Tick:
                 _join.Tick(View(), now);
                 _formation.Voters = VotersOf(group.Members);
-                if (_view.Phase == MemberPhase.Outside || !_crashed.IsEmpty)
+                if (_view.Phase == AkkaMemberPhase.Outside || !_crashed.IsEmpty)
                     Context
                         .ActorSelection($"/user/tikv/{NodePaths.MetaName}")
                         .Tell(PeerMessage.GetStatus.Instance, Self);
@@ -199,8 +199,8 @@ internal sealed class MembershipActor(
                 {
                     // The system may be removed before this actor sees it with the status Down.
                     _end = removed.PreviousStatus is MemberStatus.Leaving or MemberStatus.Exiting
-                        ? MemberPhase.Left
-                        : MemberPhase.Downed;
+                        ? AkkaMemberPhase.Left
+                        : AkkaMemberPhase.Downed;
                 }
 
                 Advance(now);
@@ -233,7 +233,7 @@ internal sealed class MembershipActor(
     /// </summary>
     private void Advance(TimeSpan now)
     {
-        if (View().Phase != MemberPhase.Outside || (_join.IsConfirmed && !_version.Refused.IsCompleted))
+        if (View().Phase != AkkaMemberPhase.Outside || (_join.IsConfirmed && !_version.Refused.IsCompleted))
             _formation.Tick(View(), _isLeader, now);
     }
 
@@ -241,7 +241,7 @@ internal sealed class MembershipActor(
     {
         var known = group.Identity;
         var own = new ClusterIdentity { ClusterId = known.Current?.ClusterId ?? 0, GroupId = known.GroupId };
-        var isSame = response.Identity is { } identity ? IdentityCheck.AreSame(own, identity) : null;
+        var isSame = response.Identity is { } identity ? ClusterIdCheck.AreSame(own, identity) : null;
         var isUsable = isSame != false && MayJoin(response, isSame == true);
         if (response.Round == 0)
             _join.Receive(response, now);
@@ -262,7 +262,7 @@ internal sealed class MembershipActor(
         var isEvidence =
             response.MembershipStatus == MembershipStatus.Up
             || (isSame && response.ClusterVersion > ProgramVersion.Current.Newest);
-        return View().Phase != MemberPhase.Outside
+        return View().Phase != AkkaMemberPhase.Outside
             || !isEvidence
             || response.ClusterVersion <= _version.Current
             || _version.Check(response.ClusterVersion);
@@ -348,15 +348,15 @@ internal sealed class MembershipActor(
             _crashed.Disconnected(Convert(member.UniqueAddress));
     }
 
-    private void Perform(CrashAction action)
+    private void Perform(CrashedMemberAction action)
     {
         var member = action.Member;
         switch (action)
         {
-            case CrashAction.Probe:
+            case CrashedMemberAction.Probe:
                 IsRefusedAsync(member.Address).PipeTo(Self, success: refused => new Probed(member, refused));
                 break;
-            case CrashAction.Record:
+            case CrashedMemberAction.Record:
                 RecordCrashAsync(member)
                     .PipeTo(
                         Self,
@@ -364,7 +364,7 @@ internal sealed class MembershipActor(
                         failure: _ => new CrashRecorded(member, false)
                     );
                 break;
-            case CrashAction.Remove:
+            case CrashedMemberAction.Remove:
                 var address = Address.Parse(NodePaths.Root(Context.System, member.Address));
                 cluster.Down(address);
                 // Akka removes a member that is down only if it is also unreachable. This event tells it so; the
@@ -440,14 +440,14 @@ internal sealed class MembershipActor(
         return _view;
     }
 
-    private static MemberPhase PhaseOf(Member? self) =>
+    private static AkkaMemberPhase PhaseOf(Member? self) =>
         self?.Status switch
         {
-            null or MemberStatus.Removed => MemberPhase.Outside,
-            MemberStatus.Joining or MemberStatus.WeaklyUp => MemberPhase.Joining,
-            MemberStatus.Up => MemberPhase.Up,
-            MemberStatus.Down => MemberPhase.Downed,
-            _ => MemberPhase.Leaving,
+            null or MemberStatus.Removed => AkkaMemberPhase.Outside,
+            MemberStatus.Joining or MemberStatus.WeaklyUp => AkkaMemberPhase.Joining,
+            MemberStatus.Up => AkkaMemberPhase.Up,
+            MemberStatus.Down => AkkaMemberPhase.Downed,
+            _ => AkkaMemberPhase.Leaving,
         };
 
     private static SystemAddress Convert(UniqueAddress node) =>

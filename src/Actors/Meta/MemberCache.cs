@@ -78,7 +78,7 @@ internal sealed class MemberCache
 
     /// <returns>Null if the table has no current members.</returns>
     private static Contents? ContentsOf(MetaMemberList memberList, Contents known) =>
-        memberList.Table is { } table && MemberTable.Present(table) is { Count: > 0 } members
+        memberList.Table is { } table && MemberTableRules.Present(table) is { Count: > 0 } members
             ? new Contents(
                 memberList,
                 [.. members.Select(m => IsNewEntry(m, known) ? m : known.Members.First(old => old.Id == m.Id))]
@@ -86,7 +86,7 @@ internal sealed class MemberCache
             : null;
 
     private static bool IsNewEntry(MetaMember member, Contents known) =>
-        known.MemberList.Table is not { } table || !MemberTable.Present(table).Contains(member);
+        known.MemberList.Table is not { } table || !MemberTableRules.Present(table).Contains(member);
 
     private static string FileIn(string directory) => Path.Combine(directory, "members");
 

@@ -18,19 +18,20 @@ namespace TiKvActors.Actors.Meta;
 
 /// <summary>
 /// Changes the meta group's members while this member leads. Administrators' requests change the
-/// <see cref="MemberTable"/>, and the leader takes one step after another towards it (<see cref="MemberPlan"/>).
+/// <see cref="MemberTableRules"/>, and the leader takes one step after another towards it
+/// (<see cref="MetaConfChangePlanner"/>).
 /// </summary>
 internal sealed class MemberChanger(
-    HostActor host,
+    OwnerActorContext host,
     StoreContext store,
     PeerRouter router,
     MetaClient client,
     MemberTracker tracker
 )
 {
-    private sealed record MembersResponded(MetaReply Reply, MetaMembersResponse Response);
+    private sealed record MembersResponded(MetaReplyTarget Reply, MetaMembersResponse Response);
 
-    private sealed record StepEnded(long Number, MemberStep Step, string? Failure);
+    private sealed record StepEnded(long Number, MetaConfChangeStep Step, string? Failure);
 
     /// <summary>
     /// How long a member counts as alive after a liveness signal. This is several heartbeats, so that a slow member
@@ -51,7 +52,7 @@ internal sealed class MemberChanger(
     private PeerStatus? _status;
 
     /// <summary>The state of the group; null unless this member is the leader.</summary>
-    private MemberView? _view;
+    private MetaLeaderView? _view;
 
     private TimeSpan _leaderSince;
     private PdSiteAnnouncer? _announcer;
@@ -91,7 +92,7 @@ internal sealed class MemberChanger(
         }
     }
 
-    public void OnMembersRequest(MetaMembersRequest request, MetaReply reply)
+    public void OnMembersRequest(MetaMembersRequest request, MetaReplyTarget reply)
     {
         if (_view is not { } view)
         {
@@ -114,18 +115,18 @@ internal sealed class MemberChanger(
             var response = new MetaMembersResponse();
             try
             {
-                MemberDecision decided = null!;
+                MemberChangeResult decided = null!;
                 var table = await tracker
                     .UpdateAsync(current =>
                     {
-                        decided = MemberTable.Change(request, current, view);
+                        decided = MemberTableRules.Change(request, current, view);
                         return decided.Table;
                     })
                     .ConfigureAwait(false);
                 response.Verdict = decided.Verdict;
                 response.Reason = decided.Reason;
                 if (decided.Verdict == Verdict.Accepted)
-                    response.Members.Add(MemberPlan.Describe(table, view));
+                    response.Members.Add(MetaConfChangePlanner.Describe(table, view));
             }
             catch (Exception e) when (e is MetaGroupException or AskTimeoutException)
             {
@@ -169,7 +170,7 @@ internal sealed class MemberChanger(
         // followers are active.
         foreach (var follower in status.Followers.Where(f => f is { RecentlyActive: true, MatchIndex: > 0 }))
             _lastHeardAt[follower.Id] = now;
-        _view = new MemberView(
+        _view = new MetaLeaderView(
             status.Region,
             _self,
             status.LastIndex,
@@ -184,14 +185,14 @@ internal sealed class MemberChanger(
         if (
             _rows.MemberList is { Table: var table }
             && region.Equals(status.Region)
-            && MemberPlan.Next(table, _view) is { } step
+            && MetaConfChangePlanner.Next(table, _view) is { } step
         )
             ExecuteStep(step, _rows.MemberList.Revision, status, now);
         else if (move is not null)
             ExecuteStep(move, revision: 0, status, now);
     }
 
-    private void ExecuteStep(MemberStep step, ulong revision, PeerStatus status, TimeSpan now)
+    private void ExecuteStep(MetaConfChangeStep step, ulong revision, PeerStatus status, TimeSpan now)
     {
         var number = ++_step;
         var self = host.Self;
@@ -199,7 +200,7 @@ internal sealed class MemberChanger(
         var peer = router.Find(MetaRegion.Id) ?? ActorRefs.Nobody;
         switch (step)
         {
-            case MemberStep.Change change:
+            case MetaConfChangeStep.Change change:
                 var context = new Context
                 {
                     RegionId = MetaRegion.Id,
@@ -208,13 +209,13 @@ internal sealed class MemberChanger(
                 };
                 peer.Tell(
                     new PeerMessage.Submit([
-                        new MemberChange(context, now + _stepTimeout, change.Changes, e =>
+                        new MetaConfChangeRequest(context, now + _stepTimeout, change.Changes, e =>
                             self.Tell(new StepEnded(number, step, e), self)
                         ),
                     ])
                 );
                 break;
-            case MemberStep.Transfer transfer:
+            case MetaConfChangeStep.Transfer transfer:
                 LeaderTransfer
                     .StartAsync(peer, transfer.To, _stepTimeout)
                     .PipeTo(
@@ -224,9 +225,9 @@ internal sealed class MemberChanger(
                         failure: e => new StepEnded(number, step, e.Message)
                     );
                 break;
-            case MemberStep.Record record:
+            case MetaConfChangeStep.Record record:
                 client
-                    .PutRecordAsync(MemberTable.Record, revision, record.Table.ToByteString())
+                    .PutRecordAsync(MemberTableRules.Record, revision, record.Table.ToByteString())
                     .PipeTo(
                         self,
                         self,
@@ -253,19 +254,19 @@ internal sealed class MemberChanger(
 
         host.Log.MetaMembersChanged(Describe(ended.Step));
         // A leadership transfer has only started at this point.
-        _stepDeadline = ended.Step is MemberStep.Transfer ? store.Now + _transferTimeout : null;
+        _stepDeadline = ended.Step is MetaConfChangeStep.Transfer ? store.Now + _transferTimeout : null;
         // Read the rows again to see the result of the step.
         tracker.CheckRows();
     }
 
-    private static string Describe(MemberStep step) =>
+    private static string Describe(MetaConfChangeStep step) =>
         step switch
         {
-            MemberStep.Change change => string.Join(
+            MetaConfChangeStep.Change change => string.Join(
                 ", ",
                 change.Changes.Changes.Select(c => $"{c.ChangeType} of member {c.Peer.Id}")
             ),
-            MemberStep.Transfer transfer => $"transfer of the leadership to member {transfer.To}",
+            MetaConfChangeStep.Transfer transfer => $"transfer of the leadership to member {transfer.To}",
             _ => "record that a member has been replaced",
         };
 }

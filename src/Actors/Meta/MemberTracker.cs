@@ -19,11 +19,11 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// Follows the meta group's <see cref="MemberTable"/>, which every member reads from its own rows. Records this
+/// Follows the meta group's <see cref="MemberTableRules"/>, which every member reads from its own rows. Records this
 /// member's new address, and the admission of added members, in the table.
 /// </summary>
 internal sealed class MemberTracker(
-    HostActor host,
+    OwnerActorContext host,
     StoreContext store,
     StoreTransport transport,
     MetaClient client,
@@ -70,7 +70,7 @@ internal sealed class MemberTracker(
     private bool _hasReportedRemoval;
 
     private bool IsRemoved =>
-        client.MemberList.Table is { } table && MemberTable.Find(table, _self) is { Removed: true };
+        client.MemberList.Table is { } table && MemberTableRules.Find(table, _self) is { Removed: true };
 
     public void Start(TimeSpan interval)
     {
@@ -121,9 +121,9 @@ internal sealed class MemberTracker(
         if (snapshot.ReadRegionState(MetaRegion.Id) is not { State: PeerState.Normal } state)
             return new RowsRead(null, null);
         var view = new MetaSnapshotView(snapshot);
-        var cluster = ClusterRecord.ReadId(view);
+        var cluster = ClusterIdRecord.ReadId(view);
         var lastPdEvent = MetaQueries.Execute(_lastPdEvent, view).HighestSequenceNr;
-        var memberList = MetaRecords.Read(view, MemberTable.Record) is { } record
+        var memberList = MetaRecords.Read(view, MemberTableRules.Record) is { } record
             ? new MetaMemberList { Revision = record.Revision, Table = MetaMemberTable.Parser.ParseFrom(record.Value) }
             : null;
         return new RowsRead(state.Region, memberList, cluster, lastPdEvent, PdSiteRecord.Read(view));
@@ -139,11 +139,12 @@ internal sealed class MemberTracker(
         FollowAddresses();
         if (rows.Region is null)
             // Without rows of its own, this member has to ask whether it still belongs to the group.
-            RequestTable(() => client.ReadRecordAsync(MemberTable.Record));
+            RequestTable(() => client.ReadRecordAsync(MemberTableRules.Record));
         else if (OldAddress(rows.MemberList?.Table) is { } old)
             Move(old);
-        var hasItsRole = rows.Region is { } region && MemberPlan.HasItsRole(_self, region, rows.MemberList?.Table);
-        memberStatus.Acceptance = IsRemoved || hasItsRole ? AcceptanceStatus.Given : AcceptanceStatus.Awaited;
+        var hasItsRole =
+            rows.Region is { } region && MetaConfChangePlanner.HasItsRole(_self, region, rows.MemberList?.Table);
+        memberStatus.Acceptance = IsRemoved || hasItsRole ? NodeAcceptance.Given : NodeAcceptance.Awaited;
         if (IsRemoved && rows.Region is null && !_hasReportedRemoval)
         {
             _hasReportedRemoval = true;
@@ -156,7 +157,7 @@ internal sealed class MemberTracker(
     {
         var known = table is null
             ? admission.Membership.First.FirstOrDefault(m => m.Id == _self)?.Address
-            : MemberTable.Find(table, _self)?.Address;
+            : MemberTableRules.Find(table, _self)?.Address;
         return string.IsNullOrEmpty(known) || known == address ? null : known;
     }
 
@@ -184,7 +185,7 @@ internal sealed class MemberTracker(
         }
 
         if (!isNew)
-            RequestTable(() => UpdateAsync(table => MemberTable.Moved(table, _self, address)));
+            RequestTable(() => UpdateAsync(table => MemberTableRules.Moved(table, _self, address)));
     }
 
     private void FollowAddresses()
@@ -225,14 +226,14 @@ internal sealed class MemberTracker(
     {
         while (true)
         {
-            var record = await client.ReadRecordAsync(MemberTable.Record).ConfigureAwait(false);
+            var record = await client.ReadRecordAsync(MemberTableRules.Record).ConfigureAwait(false);
             var table = record is null ? FirstTable() : MetaMemberTable.Parser.ParseFrom(record.Value);
             var next = change(table);
             // If the put fails, another change was first: read the table and retry.
             if (
                 ReferenceEquals(next, table)
                 || await client
-                    .PutRecordAsync(MemberTable.Record, record?.Revision ?? 0, next.ToByteString())
+                    .PutRecordAsync(MemberTableRules.Record, record?.Revision ?? 0, next.ToByteString())
                     .ConfigureAwait(false)
             )
                 return next;
@@ -245,7 +246,7 @@ internal sealed class MemberTracker(
     /// </summary>
     private MetaMemberTable FirstTable() =>
         admission.Membership.First is { Count: > 0 } first
-            ? MemberTable.Of(
+            ? MemberTableRules.Of(
                 first.Select(f => f.Id == _self ? f : client.Members.FirstOrDefault(m => m.Id == f.Id) ?? f)
             )
             : throw new MetaGroupException(
@@ -264,10 +265,10 @@ internal sealed class MemberTracker(
         {
             try
             {
-                MemberAdmission decided = null!;
+                MemberAdmissionResult decided = null!;
                 await UpdateAsync(table =>
                     {
-                        decided = MemberTable.Admit(id, hello.Token, hello.Address, table);
+                        decided = MemberTableRules.Admit(id, hello.Token, hello.Address, table);
                         return decided.Table;
                     })
                     .ConfigureAwait(false);

@@ -146,8 +146,8 @@ internal sealed class MetaClient : IExtension
     }
 
     /// <summary>
-    /// The actor that runs <see cref="MetaCalls{T}"/>: sends its requests to the members, and passes in responses,
-    /// connection changes and the time.
+    /// The actor that runs <see cref="PendingMetaCalls{T}"/>: sends its requests to the members, and passes in
+    /// responses, connection changes and the time.
     /// </summary>
     private sealed class Caller(MemberCache cache, NodeIdentity identity, string address) : UntypedActor, IWithTimers
     {
@@ -161,7 +161,7 @@ internal sealed class MetaClient : IExtension
 
         private readonly MonotonicClock _clock = new(TimeProvider.System);
         private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
-        private readonly MetaCalls<IActorRef> _calls = NewCalls(cache.Current.Members, address);
+        private readonly PendingMetaCalls<IActorRef> _calls = NewCalls(cache.Current.Members, address);
         private TimeSpan? _due;
 
         public ITimerScheduler Timers { get; set; } = null!;
@@ -224,7 +224,7 @@ internal sealed class MetaClient : IExtension
             Schedule(now);
         }
 
-        private static MetaCalls<IActorRef> NewCalls(IReadOnlyList<MetaMember> members, string address)
+        private static PendingMetaCalls<IActorRef> NewCalls(IReadOnlyList<MetaMember> members, string address)
         {
             var own = members.ToList().FindLastIndex(m => m.Address == address);
             return new(members, Math.Max(0, own));

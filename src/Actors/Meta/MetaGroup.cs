@@ -28,7 +28,7 @@ namespace TiKvActors.Actors.Meta;
 internal sealed class MetaMemberStatus
 {
     /// <summary>Whether the meta group has accepted the member.</summary>
-    public volatile AcceptanceStatus Acceptance = AcceptanceStatus.Awaited;
+    public volatile NodeAcceptance Acceptance = NodeAcceptance.Awaited;
 }
 
 /// <summary>
@@ -49,14 +49,19 @@ internal sealed class MetaGroup(
 ) : UntypedActor, IWithTimers
 {
     /// <param name="ClusterId">The cluster id; 0 if PD has not decided it yet.</param>
-    private sealed record Loaded(MetaMembership Membership, RegionLocalState? State, PeerStart? Start, ulong ClusterId)
+    private sealed record Loaded(
+        MetaMembership Membership,
+        RegionLocalState? State,
+        StoredPeerState? Start,
+        ulong ClusterId
+    )
     {
         public bool IsAdmitted => Membership.Added || (Membership.First.Count > 0 && State is not null);
     }
 
     private sealed record Recorded(IActorRef Sender, MetaHelloResponse Response);
 
-    private sealed record Bootstrapped(PeerStart? Start);
+    private sealed record Bootstrapped(StoredPeerState? Start);
 
     private sealed record Added;
 
@@ -74,7 +79,7 @@ internal sealed class MetaGroup(
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
     private readonly MetaClient _client = MetaClient.Get(Context.System);
     private MetaAdmission _admission = null!;
-    private HostActor _host = null!;
+    private OwnerActorContext _host = null!;
 
     /// <summary>
     /// Whether this directory has been admitted to the group. Only then does its member answer hellos according to the
@@ -112,7 +117,7 @@ internal sealed class MetaGroup(
 
     protected override void PreStart()
     {
-        _host = new HostActor(Context, Timers, pd: ActorRefs.Nobody);
+        _host = new OwnerActorContext(Context, Timers, pd: ActorRefs.Nobody);
         _client.NotifyMemberOpened();
         var engines = node.Engines;
         var self = _self;
@@ -124,7 +129,7 @@ internal sealed class MetaGroup(
         if (engines.MetaMembership is { } earlier && earlier.MemberId != self)
             Destroy(engines, earlier.MemberId);
         var state = engines.Data.ReadRegionState(MetaRegion.Id);
-        var start = state is null ? null : PeerStates.StartOf(engines.Data, self, state);
+        var start = state is null ? null : PeerStateLoader.StartOf(engines.Data, self, state);
         if (engines.MetaMembership is not { } membership || membership.MemberId != self)
         {
             membership = new MetaMembership { MemberId = self, Token = MetaAdmission.NewToken() };
@@ -136,7 +141,7 @@ internal sealed class MetaGroup(
             membership,
             state,
             start,
-            engines.Ident?.ClusterId ?? ClusterRecord.ReadId(new MetaSnapshotView(snapshot))
+            engines.Ident?.ClusterId ?? ClusterIdRecord.ReadId(new MetaSnapshotView(snapshot))
         );
     }
 
@@ -165,7 +170,7 @@ internal sealed class MetaGroup(
             case Loaded loaded:
                 var first = loaded.IsAdmitted ? loaded.Membership.First : _firstMembers;
                 _admission = new MetaAdmission(first, loaded.Membership);
-                _client.UpdateMembers(new MetaMemberList { Table = MemberTable.Of(first) });
+                _client.UpdateMembers(new MetaMemberList { Table = MemberTableRules.Of(first) });
                 _client.Identity.SetCluster(loaded.ClusterId);
                 Identify();
                 if (loaded.IsAdmitted)
@@ -209,7 +214,7 @@ internal sealed class MetaGroup(
             Unhandled(message);
     }
 
-    private MetaReply Reply(MetaRequest request) =>
+    private MetaReplyTarget Reply(MetaRequest request) =>
         new(
             request.Id,
             _client.MemberList is { } memberList && memberList.Revision > request.MemberListRevision
@@ -264,7 +269,7 @@ internal sealed class MetaGroup(
 
     private void OnBlocker(string reason, MetaHelloResponse response)
     {
-        status.Acceptance = AcceptanceStatus.Refused(
+        status.Acceptance = NodeAcceptance.Refused(
             response.Refused.Length > 0
                 ? $"member {_self} of the meta group is refused: {reason}"
                 : $"member {_self} is not in the meta group yet: {reason}"
@@ -285,11 +290,11 @@ internal sealed class MetaGroup(
         var engines = node.Engines;
         var region = MetaAdmission.FirstConfiguration(_firstMembers);
         var self = region.Peers.First(p => p.Id == _self);
-        var membership = _admission.Found();
+        var membership = _admission.Bootstrap();
         _host.RunSlow("writing the meta group's first configuration", () =>
         {
             engines.SetMetaMembership(membership);
-            return new Bootstrapped(PeerStates.WriteFirst(engines.Data, region, self));
+            return new Bootstrapped(PeerStateLoader.WriteFirst(engines.Data, region, self));
         });
     }
 
@@ -349,10 +354,10 @@ internal sealed class MetaGroup(
             + $"of this node at {address} has the same identity, so it may be a copy. "
             + "For a new node, start it with an empty directory. To move the member, stop the other process first";
         _host.Log.MetaMemberRefused(_self, reason);
-        status.Acceptance = AcceptanceStatus.Refused(reason);
+        status.Acceptance = NodeAcceptance.Refused(reason);
         Become(Ended);
         _host.StopTimersAndChildren();
-        node.ReportRemoval(new NodeRemoval(reason));
+        node.ReportRemoval(new NodeRemovalReason(reason));
     }
 
     /// <summary>Ignores all messages until the node's owner stops the node.</summary>
@@ -385,13 +390,13 @@ internal sealed class MetaGroup(
     /// <param name="start">
     /// The peer to start; null for a member that has no data yet, and for one that was removed.
     /// </param>
-    private void Serve(RegionLocalState? state, PeerStart? start)
+    private void Serve(RegionLocalState? state, StoredPeerState? start)
     {
         Become(Serving);
         _isAdmitted = true;
         Identify();
         // The group's peer must not wait behind thousands of regions' peers: PD would lose its lease.
-        var role = new StoreRole(
+        var role = new StoreOrMetaProfile(
             new StoreIdent { StoreId = _self, ApiVersion = APIVersion.V2 },
             new StoreCounters(),
             PeerDispatcher: "tikv.internal.dispatchers.store",
@@ -405,7 +410,7 @@ internal sealed class MetaGroup(
         var tombstones = state is { State: PeerState.Tombstone }
             ? new Dictionary<ulong, Region> { [MetaRegion.Id] = state.Region }
             : [];
-        _peers.Start(new StoreStates(start is null ? [] : [start], tombstones, new Dictionary<ulong, ulong>()));
+        _peers.Start(new LoadedPeerStates(start is null ? [] : [start], tombstones, new Dictionary<ulong, ulong>()));
         if (_admission.Membership.Superseded.Count > 0)
             Timers.StartPeriodicTimer("superseded", new NotifySuperseded(), TimeSpan.Zero, _supersededInterval);
     }
@@ -418,7 +423,7 @@ internal sealed class MetaGroup(
                 var other = RegionErrors.RegionNotFound(MetaRegion.Id);
                 other.Message = $"member {_self} belongs to another meta group";
                 // Don't send this group's member table to a client of another group.
-                new MetaReply(request.Id, null, Sender, Self).Send(new MetaResponse { Error = other });
+                new MetaReplyTarget(request.Id, null, Sender, Self).Send(new MetaResponse { Error = other });
                 break;
             // A sender that doesn't name the group has not joined its cluster yet, and may belong to another one.
             case MetaRequest request when request.GroupId == GroupId && !_version.Accepts(request.ClusterVersion):
@@ -449,7 +454,7 @@ internal sealed class MetaGroup(
                 );
             case MetaGroupSuperseded notice when _admission.GivesWayTo(notice):
                 node.ReportRemoval(
-                    new NodeRemoval(
+                    new NodeRemovalReason(
                         $"PD was reset both on this node and on member {notice.InitialMemberId} at "
                             + $"{Sender.Path.Address.HostAndPort()}, which continues. "
                             + $"Delete the files meta and members in {node.Engines.Directory}, "

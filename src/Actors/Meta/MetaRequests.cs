@@ -14,7 +14,7 @@ namespace TiKvActors.Actors.Meta;
 
 /// <summary>The caller that waits for the response to a request, and the data that is sent with the response.</summary>
 /// <param name="MemberList">The member table if the caller has an older one; otherwise null.</param>
-internal sealed record MetaReply(ulong Id, MetaMemberList? MemberList, IActorRef Caller, IActorRef Responder)
+internal sealed record MetaReplyTarget(ulong Id, MetaMemberList? MemberList, IActorRef Caller, IActorRef Responder)
 {
     /// <summary>Sends the response. Thread-safe.</summary>
     public void Send(MetaResponse response)
@@ -27,7 +27,7 @@ internal sealed record MetaReply(ulong Id, MetaMemberList? MemberList, IActorRef
 }
 
 /// <summary>A command that is proposed through this node's peer. The result is sent to the caller.</summary>
-internal sealed class MetaWrite(MetaReply reply, Context context, TimeSpan deadline, MetaCommand command)
+internal sealed class MetaWrite(MetaReplyTarget reply, Context context, TimeSpan deadline, MetaCommand command)
     : MetaWriteRequest(context, deadline, command)
 {
     public override void Complete(MetaResult result) => reply.Send(new MetaResponse { Result = result });
@@ -36,7 +36,7 @@ internal sealed class MetaWrite(MetaReply reply, Context context, TimeSpan deadl
 }
 
 /// <summary>A query, answered from a snapshot that is known to be linearizable.</summary>
-internal sealed class MetaRead(MetaReply reply, Context context, TimeSpan deadline, MetaQuery query)
+internal sealed class MetaRead(MetaReplyTarget reply, Context context, TimeSpan deadline, MetaQuery query)
     : ReadRequest(context, deadline)
 {
     public override bool IsScan => query.ReadEvents is not null;
@@ -52,14 +52,19 @@ internal sealed class MetaRead(MetaReply reply, Context context, TimeSpan deadli
 }
 
 /// <summary>
-/// A configuration change planned by <see cref="MemberPlan"/>, proposed through this node's peer, which is the leader.
+/// A configuration change planned by <see cref="MetaConfChangePlanner"/>, proposed through this node's peer, which is
+/// the leader.
 /// </summary>
 /// <param name="end">
 /// Called with null if the change is applied, otherwise with the reason why it failed or its outcome is unknown.
 /// May be called on any thread.
 /// </param>
-internal sealed class MemberChange(Context context, TimeSpan deadline, ChangePeerV2Request changes, Action<string?> end)
-    : ChangePeersRequest(context, deadline)
+internal sealed class MetaConfChangeRequest(
+    Context context,
+    TimeSpan deadline,
+    ChangePeerV2Request changes,
+    Action<string?> end
+) : ChangePeersRequest(context, deadline)
 {
     public override ChangePeerV2Request Changes => changes;
 

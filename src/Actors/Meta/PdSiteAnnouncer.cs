@@ -35,7 +35,12 @@ internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
 
     /// <summary>Called at each check of the members.</summary>
     /// <returns>The leader transfer to PD's site; null if the leader stays.</returns>
-    public MemberStep? Announce(IReadOnlyList<string> preferred, PeerStatus status, MemberView view, TimeSpan now)
+    public MetaConfChangeStep? Announce(
+        IReadOnlyList<string> preferred,
+        PeerStatus status,
+        MetaLeaderView view,
+        TimeSpan now
+    )
     {
         var cluster = AkkaCluster.Get(system);
         _leadsSince ??= now;
@@ -68,7 +73,7 @@ internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
         var sites = SitesOfMembers();
         return sites.GetValueOrDefault(view.Self) == chosen || !_chooser.IsSettled(chosen, now)
             ? null
-            : MemberPlan.TransferTo(view.Voters.Where(id => sites.GetValueOrDefault(id) == chosen), view);
+            : MetaConfChangePlanner.TransferTo(view.Voters.Where(id => sites.GetValueOrDefault(id) == chosen), view);
     }
 
     private static string AddressOf(Member member) => member.Address.HostAndPort();

@@ -8,7 +8,7 @@ namespace TiKvActors.Actors.Metrics;
 internal static class RaftMetrics
 {
     /// <param name="store">Returns null while the store doesn't serve.</param>
-    public static void Publish(NodeInstruments metrics, Func<ServingStore?> store, StoreCounters counters)
+    public static void Publish(NodeInstruments metrics, Func<StoreHandle?> store, StoreCounters counters)
     {
         metrics.Gauge(
             "tikv.raftstore.region_count",

@@ -9,7 +9,12 @@ namespace TiKvActors.Actors.Metrics;
 internal static class StoreMetrics
 {
     /// <param name="node">Returns null while the engines are closed.</param>
-    public static void Publish(NodeInstruments metrics, Func<NodeState?> node, StoreCounters counters, DiskState disk)
+    public static void Publish(
+        NodeInstruments metrics,
+        Func<NodeState?> node,
+        StoreCounters counters,
+        DiskSpaceState disk
+    )
     {
         metrics.Gauge("tikv.store.open", "1 if the store's engines are open, else 0", () => node() is null ? 0 : 1);
         metrics.Gauge(

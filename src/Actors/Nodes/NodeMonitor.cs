@@ -31,7 +31,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
     private readonly NodeMonitoringData _records = NodeMonitoringData.Get(Context.System);
     private readonly AkkaCluster _cluster = AkkaCluster.Get(Context.System);
     private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
-    private readonly RoundTrips _roundTrips;
+    private readonly RoundTripMonitor _roundTrips;
     private readonly NodeReporter _reporter;
     private long _sampledAt = Stopwatch.GetTimestamp();
     private TimeSpan _cpuTime = Environment.CpuUsage.TotalTime;
@@ -43,7 +43,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
     {
         var system = Context.System;
         _tikv = tikv;
-        _roundTrips = new RoundTrips(address =>
+        _roundTrips = new RoundTripMonitor(address =>
             system.ActorAt(address, NodePaths.MonitorName).Ask<ActorIdentity>(new Identify(null), _timeout)
         );
         _reporter = new NodeReporter(system, tikv, _roundTrips);
@@ -88,7 +88,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
     }
 
     private void ScheduleSample() =>
-        Timers.StartSingleTimer(nameof(TakeSample), new TakeSample(), NodeHistory.UntilNext(Now));
+        Timers.StartSingleTimer(nameof(TakeSample), new TakeSample(), NodeMetricHistory.UntilNext(Now));
 
     private NodeSample Sample()
     {
@@ -96,7 +96,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
         var cpuTime = Environment.CpuUsage.TotalTime;
         var sample = new NodeSample
         {
-            EndMillis = NodeHistory.EndAt(Now),
+            EndMillis = NodeMetricHistory.EndAt(Now),
             Millis = (uint)Math.Max(1, Stopwatch.GetElapsedTime(_sampledAt, at).TotalMilliseconds),
             UsedBytes = (ulong)_tikv.Disk.Used,
             AvailableBytes = (ulong)_tikv.Disk.Available,

@@ -15,7 +15,7 @@ using AkkaCluster = Akka.Cluster.Cluster;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>Builds a node's reports on the thread pool. Thread-safe.</summary>
-internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, RoundTrips roundTrips)
+internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, RoundTripMonitor roundTrips)
 {
     private const int MaxBytes = 1 << 20;
     private const int MaxLockWaits = 1000;
@@ -140,7 +140,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
 
     private async Task<IEnumerable<WaitingTransaction>> LockWaitsAsync()
     {
-        var waits = await LockWaitInfo.RunAsync(tikv.Store?.Router, _timeout).ConfigureAwait(false);
+        var waits = await LockWaitInfoHandler.RunAsync(tikv.Store?.Router, _timeout).ConfigureAwait(false);
         return waits
             .Entries.OrderByDescending(w => w.WaitTime)
             .Take(MaxLockWaits)

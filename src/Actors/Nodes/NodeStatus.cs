@@ -13,23 +13,23 @@ internal sealed class NodeStatus
     private const TaskCreationOptions Asynchronous = TaskCreationOptions.RunContinuationsAsynchronously;
 
     /// <summary>Null while the engines are closed.</summary>
-    public volatile NodeParts? Parts;
+    public volatile RunningNodeActors? Parts;
     public volatile string? ClosedReason;
 
     public TaskCompletionSource<StoreEngines> Started { get; } = new(Asynchronous);
 
     public TaskCompletionSource<string> Damaged { get; } = new(Asynchronous);
 
-    public TaskCompletionSource<NodeRemoval> Removed { get; } = new(Asynchronous);
+    public TaskCompletionSource<NodeRemovalReason> Removed { get; } = new(Asynchronous);
 }
 
 /// <summary>The actors that run while the engines are open, and their shared state.</summary>
 /// <param name="Member">The node's meta group member; null if it has none.</param>
-internal sealed record NodeParts(
+internal sealed record RunningNodeActors(
     NodeState State,
     WorkersByRegion<IActorRef> Gateways,
     CatchUpMonitor CatchUp,
-    RunningMember? Member
+    RunningMetaMember? Member
 )
 {
     public WorkersByRegion<IActorRef>? OpenGateways => State.Requests.IsClosed ? null : Gateways;
@@ -37,8 +37,7 @@ internal sealed record NodeParts(
     /// <summary>The store, if it serves, and the member.</summary>
     public List<IActorRef> Supervisors => [.. new[] { State.Store?.Actor, Member?.Actor }.OfType<IActorRef>()];
 
-    public AcceptanceStatus[] Acceptances =>
-        [State.StoreAcceptance, Member?.Status.Acceptance ?? AcceptanceStatus.Given];
+    public NodeAcceptance[] Acceptances => [State.StoreAcceptance, Member?.Status.Acceptance ?? NodeAcceptance.Given];
 }
 
-internal sealed record RunningMember(IActorRef Actor, MetaMemberStatus Status);
+internal sealed record RunningMetaMember(IActorRef Actor, MetaMemberStatus Status);

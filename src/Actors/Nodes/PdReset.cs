@@ -76,13 +76,13 @@ internal sealed class PdReset
         if (
             membership is not null
             && engines.Data.ReadRegionState(MetaRegion.Id) is { State: PeerState.Normal, Region: var group }
-            && RegionState.FindPeer(group, membership.MemberId) is not null
+            && RegionTransitions.FindPeer(group, membership.MemberId) is not null
         )
         {
             _group = group;
             using var snapshot = engines.Data.NewSnapshot();
-            var members = MemberTable.Present(
-                TableIn(MetaRecords.Read(new MetaSnapshotView(snapshot), MemberTable.Record))
+            var members = MemberTableRules.Present(
+                TableIn(MetaRecords.Read(new MetaSnapshotView(snapshot), MemberTableRules.Record))
             );
             address ??= members.FirstOrDefault(m => m.Id == membership.MemberId)?.Address;
             Member = new MetaMember { Id = membership.MemberId, Address = address ?? throw NoAddress() };
@@ -96,7 +96,9 @@ internal sealed class PdReset
             );
         var known = MemberCache.Peek(engines.Directory);
         _knownRevision = known?.Revision ?? 0;
-        var formerMembers = known is null ? ClusterDiscovery.Number(formerNodes) : MemberTable.Present(known.Table);
+        var formerMembers = known is null
+            ? ClusterDiscovery.Number(formerNodes)
+            : MemberTableRules.Present(known.Table);
         if (formerMembers.Count == 0)
             throw new ArgumentException("the directory does not name the former PD nodes, so give them with --join");
         address ??= _stores.FirstOrDefault(s => s.Id == ident.StoreId)?.Address;
@@ -153,12 +155,12 @@ internal sealed class PdReset
 
     private MetaMemberTable TableIn(MetaRecord? record) =>
         record is null
-            ? MemberTable.Of(_engines.MetaMembership!.First)
+            ? MemberTableRules.Of(_engines.MetaMembership!.First)
             : MetaMemberTable.Parser.ParseFrom(record.Value);
 
     private PdStateReset DescribeCluster(DateTimeOffset now, TimeSpan skippedTime)
     {
-        var regions = PeerStates.RegionsIn(_engines.Data);
+        var regions = PeerStateLoader.RegionsIn(_engines.Data);
         var ident = _engines.Ident;
         return new PdStateReset
         {
@@ -222,7 +224,7 @@ internal sealed class PdReset
         foreach (
             var entry in RecoveredLog.ReadEntries(
                 events,
-                new LogRead(Member.Id, applied.AppliedIndex + 1, ulong.MaxValue, 0)
+                new LogReadRequest(Member.Id, applied.AppliedIndex + 1, ulong.MaxValue, 0)
             )
         )
         {
@@ -250,9 +252,9 @@ internal sealed class PdReset
         // A member that was installing a snapshot has some rows, but no state.
         if (!HasState)
             rows.DeleteRange([], MetaRegion.End);
-        var members = Kept(MemberTable.Record);
-        var table = MemberTable.WithOnly(Member, HasState ? TableIn(members) : MemberTable.Of(Others));
-        PutRecord(rows, MemberTable.Record, members?.Revision ?? _knownRevision, table.ToByteString());
+        var members = Kept(MemberTableRules.Record);
+        var table = MemberTableRules.WithOnly(Member, HasState ? TableIn(members) : MemberTableRules.Of(Others));
+        PutRecord(rows, MemberTableRules.Record, members?.Revision ?? _knownRevision, table.ToByteString());
         if (Kept(MembershipActor.Record) is { } incarnation)
             PutRecord(rows, MembershipActor.Record, incarnation.Revision, incarnation.Value);
         AppendEvent(rows, PdSettings.PersistenceId, reset);
@@ -265,7 +267,7 @@ internal sealed class PdReset
         var region = MetaAdmission.FirstConfiguration([Member]);
         region.RegionEpoch.ConfVer = (_group?.RegionEpoch.ConfVer ?? 0) + SkippedRevisions;
         batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = region });
-        batch.PutApplyState(MetaRegion.Id, RegionState.InitialApplyState());
+        batch.PutApplyState(MetaRegion.Id, RegionTransitions.InitialApplyState());
         batch.DeleteApplyingSnapshot(MetaRegion.Id);
         _engines.Data.Write(batch);
         _engines.Data.Sync();
@@ -297,6 +299,6 @@ internal sealed class PdReset
             Token = MetaAdmission.NewToken(),
             Superseded = { Others },
         };
-        return new MetaAdmission([Member], initialMember).Found();
+        return new MetaAdmission([Member], initialMember).Bootstrap();
     }
 }

@@ -240,7 +240,7 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
         _failure = null;
         var group = MetaClient.Get(Context.System);
         var store = new LocalStoreStatus(
-            _settings.StoreEnabled ? AcceptanceStatus.Awaited : AcceptanceStatus.Given,
+            _settings.StoreEnabled ? NodeAcceptance.Awaited : NodeAcceptance.Given,
             opened.StoreAddressFile.Read()
         );
         var catchUp = new CatchUpMonitor(clock, isNew: opened.Engines is { Ident: null, MetaMembership: null });
@@ -276,12 +276,12 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
         }
 
         Timers.StartPeriodicTimer("evidence", new SaveSyncPositions(), _syncPositionsInterval);
-        status.Parts = new NodeParts(node, StartGateways(node), catchUp, member);
+        status.Parts = new RunningNodeActors(node, StartGateways(node), catchUp, member);
         status.ClosedReason = null;
         status.Started.TrySetResult(opened.Engines);
     }
 
-    private RunningMember StartMember(NodeState node, JoinAction.StartMember member)
+    private RunningMetaMember StartMember(NodeState node, JoinAction.StartMember member)
     {
         var memberStatus = new MetaMemberStatus();
         var props = Props.Create(() => new MetaGroup(_settings, node, memberStatus, member, extension.Address));

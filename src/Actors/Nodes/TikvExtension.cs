@@ -118,7 +118,7 @@ internal sealed class TikvExtension : IExtension
     /// <summary>The numbers and durations of the node's requests, and its slow log.</summary>
     public RequestMonitor RequestMonitor { get; }
 
-    internal DiskState Disk { get; } = new();
+    internal DiskSpaceState Disk { get; } = new();
 
     /// <summary>Named places at which tests let the store fail or wait.</summary>
     public FailPoints FailPoints { get; } = new();
@@ -141,7 +141,7 @@ internal sealed class TikvExtension : IExtension
     /// process serves this store or this meta group member. The node's own store or member no longer serves then. The
     /// rest of the node keeps running until the system terminates.
     /// </summary>
-    public Task<NodeRemoval> Removed => _status.Removed.Task;
+    public Task<NodeRemovalReason> Removed => _status.Removed.Task;
 
     /// <summary>
     /// Completes with the reason when the process must be restarted, because .NET could not load code while no file
@@ -160,9 +160,9 @@ internal sealed class TikvExtension : IExtension
 
     internal NodeState? Node => Parts?.State;
 
-    internal NodeParts? Parts => _status.Parts;
+    internal RunningNodeActors? Parts => _status.Parts;
 
-    internal ServingStore? Store => Node?.Store;
+    internal StoreHandle? Store => Node?.Store;
 
     internal EngineOwner EngineOwner { get; }
 
@@ -215,7 +215,7 @@ internal sealed class TikvExtension : IExtension
     /// </summary>
     public IReadOnlyList<string> Refusals => [.. Acceptances.Select(a => a.Refusal).Where(reason => reason.Length > 0)];
 
-    private IEnumerable<AcceptanceStatus> Acceptances =>
+    private IEnumerable<NodeAcceptance> Acceptances =>
         Parts is { } parts ? [Membership.Claim, .. parts.Acceptances] : [];
 
     /// <summary>Null while the store doesn't serve.</summary>
@@ -269,7 +269,7 @@ internal sealed class TikvExtension : IExtension
             ? await ReplicaReportCollector.TryReserveStopAsync(parts.Supervisors).ConfigureAwait(false)
             : [];
 
-    private NodeParts? ServingParts =>
+    private RunningNodeActors? ServingParts =>
         Parts is { } parts && (parts.State.Store is not null || !Settings.StoreEnabled) ? parts : null;
 
     /// <summary>Transfers the leadership of a region from this node to the peer on another store.</summary>
@@ -286,7 +286,7 @@ internal sealed class TikvExtension : IExtension
     /// Whether the node transfers its leaderships before the system terminates: its regions and the meta group
     /// (tikv.internal.store.hand-over-timeout). Set it to false when all stores stop.
     /// </summary>
-    public bool HandsOver { get; set; } = true;
+    public bool TransfersLeaders { get; set; } = true;
 
     private void CheckRequirements()
     {
@@ -323,7 +323,7 @@ internal sealed class TikvExtension : IExtension
     private async Task<Done> HandOverAsync()
     {
         var timeout = Settings.HandOverTimeout;
-        if (!HandsOver || timeout == TimeSpan.Zero || Parts is not { } parts)
+        if (!TransfersLeaders || timeout == TimeSpan.Zero || Parts is not { } parts)
             return Done.Instance;
         await Task.WhenAll(
                 HandOverAsync("store", Store?.Actor),

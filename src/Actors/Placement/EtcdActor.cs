@@ -38,7 +38,7 @@ internal sealed class EtcdActor : UntypedPersistentActor, IWithTimers
 
     /// <summary>Null during the recovery.</summary>
     private EtcdServer<IActorRef>? _server;
-    private TidbGcState? _tidb;
+    private TidbGcConstraints? _tidb;
     private (long Events, long Bytes) _sinceSnapshot;
 
     public EtcdActor(IActorRef pd, ulong clusterId, PdSettings settings)
@@ -184,7 +184,7 @@ internal sealed class EtcdActor : UntypedPersistentActor, IWithTimers
     /// <summary>Tells PD about TiDB after the recovery, and after each change.</summary>
     private void ReportTidb()
     {
-        var tidb = TidbGcState.In(_store.Keys);
+        var tidb = TidbGcConstraints.In(_store.Keys);
         if (tidb != _tidb)
             _pd.Tell(tidb);
         _tidb = tidb;

@@ -55,7 +55,7 @@ internal sealed class GcWorker(ulong clusterId, PdSettings settings) : UntypedAc
         {
             case Poll when !_isRunning:
                 _isRunning = true;
-                Context.Parent.Tell(BeginGc.Instance);
+                Context.Parent.Tell(StartGcIfDue.Instance);
                 break;
             case Poll:
                 break;

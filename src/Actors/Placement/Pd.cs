@@ -83,7 +83,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private readonly PdSiteRecord _sites = new(MetaClient.Get(Context.System));
     private readonly MonotonicClock _clock;
     private readonly TimestampOracle<TimestampCaller> _timestamps;
-    private readonly PdEvents _events = new(NodeMonitoringData.Get(Context.System).Events);
+    private readonly PdEventRecorder _events = new(NodeMonitoringData.Get(Context.System).Events);
     private readonly Random _schedulingRandom = new();
     private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private readonly PdMetrics _metrics;
@@ -223,7 +223,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     }
 
     /// <summary>Starts GC only once it is known whether TiDB drives it.</summary>
-    private void NoteTidb(TidbGcState tidb)
+    private void NoteTidb(TidbGcConstraints tidb)
     {
         if (tidb.MovesSafePoints && !_state.IsGcLeftToTidb)
             _log.GcLeftToTidb();
@@ -248,7 +248,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             case DeleteMessagesSuccess or DeleteMessagesFailure or DeleteSnapshotsSuccess or DeleteSnapshotsFailure:
                 break;
             case RecordCluster:
-                ClusterRecord.PutAsync(_group, _state.Cluster).PipeTo(Self, failure: _ => new ClusterRecordFailed());
+                ClusterIdRecord.PutAsync(_group, _state.Cluster).PipeTo(Self, failure: _ => new ClusterRecordFailed());
                 break;
             case ClusterRecordFailed:
                 // If the meta group doesn't respond, PD itself can't continue for long, either.
@@ -272,7 +272,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             case EtcdRequest:
                 Sender.Tell(EtcdActor.NotServing);
                 break;
-            case TidbGcState tidb:
+            case TidbGcConstraints tidb:
                 NoteTidb(tidb);
                 break;
             case StoreStatistics response:
@@ -347,7 +347,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private void TellStore(string address, IMessage message) =>
         Context.System.ActorAt(address, NodePaths.StoreName).Tell(message, Self);
 
-    private void CallStores(IReadOnlyList<StoreCall> calls)
+    private void CallStores(IReadOnlyList<MessageToStore> calls)
     {
         foreach (var call in calls)
             TellStore(call.Address, call.Message);
@@ -549,7 +549,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         TakeTimestamps(new TsoRequest { Header = request.Header, Count = 1 }, new TimestampCaller(Sender, request));
     }
 
-    private LeaseTime LeaseNow => new(_clock.Now, DateTimeOffset.UtcNow);
+    private LeaseClockReading LeaseNow => new(_clock.Now, DateTimeOffset.UtcNow);
 
     // Read the clock again for every step: the process may have been suspended in between.
     private void IssueTimestamps()

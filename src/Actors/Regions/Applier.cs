@@ -42,18 +42,18 @@ internal sealed class Applier : UntypedActor, IWithTimers
 
     private readonly EntryApplier<IActorRef> _applier;
     private readonly ApplierInbox _inbox;
-    private readonly StoreQueues _queues;
+    private readonly StoreQueueLengths _queues;
 
     /// <param name="queues">
-    /// Senders must add all entries to <see cref="StoreQueues.Applying"/> before they send them here.
+    /// Senders must add all entries to <see cref="StoreQueueLengths.Applying"/> before they send them here.
     /// </param>
     /// <param name="hasher">The <see cref="BlockingIoWorker"/> that runs the jobs of <paramref name="hashes"/>.</param>
     public Applier(
         ApplierInbox inbox,
         IDataEngine engine,
         StoreSettings settings,
-        StoreQueues queues,
-        ReplicaHashes hashes,
+        StoreQueueLengths queues,
+        ReplicaHasher hashes,
         IActorRef hasher,
         IChangeSink changes
     )

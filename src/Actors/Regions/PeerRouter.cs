@@ -14,7 +14,7 @@ internal sealed class PeerRouter
     /// <summary>
     /// The peers that wait for a tick. Idle peers are not among them, so a tick costs nothing for those.
     /// </summary>
-    private readonly ConcurrentDictionary<IActorRef, PeerTicks> _ticking = new();
+    private readonly ConcurrentDictionary<IActorRef, PeerTickFilter> _ticking = new();
 
     private readonly ConcurrentDictionary<ulong, byte> _hasFailed = new();
     private readonly ConcurrentDictionary<IActorRef, byte> _withLockWaits = new();
@@ -60,7 +60,7 @@ internal sealed class PeerRouter
     /// <summary>Called when the region's peer has left the store permanently.</summary>
     public void ForgetFailure(ulong regionId) => _hasFailed.TryRemove(regionId, out _);
 
-    public void StartTicks(IActorRef peer, PeerTicks ticks) => _ticking[peer] = ticks;
+    public void StartTicks(IActorRef peer, PeerTickFilter ticks) => _ticking[peer] = ticks;
 
     public void StopTicks(IActorRef peer) => _ticking.TryRemove(peer, out _);
 }

@@ -20,7 +20,7 @@ internal sealed class Reader(MonotonicClock clock, QueueLength queue) : UntypedA
     public sealed record Read(SharedSnapshot Snapshot, IReadOnlyList<ReadTask> Tasks, IActorRef Peer);
 
     /// <param name="Snapshot">Released once for this message.</param>
-    public sealed record Decide(SharedSnapshot Snapshot, IReadOnlyList<DecisionTask> Tasks, IActorRef Peer);
+    public sealed record Decide(SharedSnapshot Snapshot, IReadOnlyList<EvaluateCommandTask> Tasks, IActorRef Peer);
 
     private readonly RegionLog _events = new(DynamicLevelLog.Of(Context));
 

@@ -48,12 +48,12 @@ internal sealed class RegionPeer
     private readonly PeerRouter _router;
     private readonly PeerWatchdog<Peer> _watchdog;
     private readonly IActorRef _supervisor = Context.Parent;
-    private readonly PeerStart _start;
+    private readonly StoredPeerState _start;
     private readonly ApplierInbox _applier;
     private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private readonly string _writerId = Guid.NewGuid().ToString();
     private readonly PeerShell _shell;
-    private readonly ReplicaMonitor _monitor;
+    private readonly ReplicaLatencyMonitor _monitor;
     private long _lastSequenceNr;
     private bool _mustPump;
 
@@ -61,13 +61,13 @@ internal sealed class RegionPeer
     private RecoveredLog? _recovered;
 
     /// <summary>Null until the peer serves.</summary>
-    private PeerTicks? _ticks;
+    private PeerTickFilter? _ticks;
     private ReadProgress? _progress;
     private bool _getsTicks;
     private bool _hasLockWaits;
 
     public RegionPeer(
-        PeerStart start,
+        StoredPeerState start,
         StoreContext store,
         StoreWorkers workers,
         StoreTransport transport,
@@ -88,7 +88,7 @@ internal sealed class RegionPeer
         JournalPluginId = StorageHocon.JournalPluginId;
         SnapshotPluginId = StorageHocon.SnapshotPluginId;
         var events = new RegionLog(_log, NodeMonitoringData.Get(Context.System).Events, store.StoreId);
-        _monitor = new ReplicaMonitor(monitor, start.RegionId);
+        _monitor = new ReplicaLatencyMonitor(monitor, start.RegionId);
         var context = new PeerContext(store, start, events);
         _shell = new PeerShell(
             context,
@@ -327,7 +327,7 @@ internal sealed class RegionPeer
 
     void IPeerApplier.Resolve(ResolveTsRequest query) => _applier.Tell(query, _supervisor);
 
-    void IPeerWorkers.Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions) =>
+    void IPeerWorkers.Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<EvaluateCommandTask> decisions) =>
         _workers.Read(Self, reads, decisions);
 
     void IPeerWorkers.RunSlow(string what, Func<object> work) => _workers.RunSlow(new(what, work));
@@ -363,7 +363,7 @@ internal sealed class RegionPeer
     Random IPeerActor.NewRandom() =>
         new(HashCode.Combine(_start.RegionId, _start.Self.Id, _store.StoreId, _store.Clock.UnixMilliseconds));
 
-    void IPeerActor.Serve(ReadProgress progress, PeerTicks ticks)
+    void IPeerActor.Serve(ReadProgress progress, PeerTickFilter ticks)
     {
         _store.Progress.Add(_start.RegionId, progress);
         _router.Add(_start.RegionId, Self);

@@ -19,8 +19,8 @@ namespace TiKvActors.Actors.Regions;
 /// checks the senders of incoming messages. Only members that say so may be used outside the host's actor.
 /// </summary>
 internal sealed class StoreTransport(
-    HostActor host,
-    StoreRole role,
+    OwnerActorContext host,
+    StoreOrMetaProfile role,
     StoreContext store,
     StoreEngines engines,
     QueueLength queue,

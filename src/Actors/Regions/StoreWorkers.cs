@@ -26,10 +26,10 @@ internal sealed class StoreWorkers : IDisposable
 
     private readonly DataEngine _engine;
     private readonly SplitSettings _split;
-    private readonly StoreKeys _keys;
-    private readonly StoreQueues _queues;
+    private readonly KeyKindClassifier _keys;
+    private readonly StoreQueueLengths _queues;
     private readonly OpenSnapshots _snapshots;
-    private readonly ReplicaHashes _hashes;
+    private readonly ReplicaHasher _hashes;
     private readonly InlineReads _inlineReads;
     private readonly IActorRef[] _pointReaders;
     private readonly IActorRef[] _scanReaders;
@@ -48,11 +48,11 @@ internal sealed class StoreWorkers : IDisposable
     private uint _nextScan;
 
     public StoreWorkers(
-        HostActor host,
+        OwnerActorContext host,
         TikvSettings settings,
         StoreContext store,
-        StoreKeys keys,
-        StoreQueues queues,
+        KeyKindClassifier keys,
+        StoreQueueLengths queues,
         DataEngine engine,
         OpenSnapshots snapshots,
         SnapshotRateLimiter sendRate
@@ -69,7 +69,7 @@ internal sealed class StoreWorkers : IDisposable
         _logReaders = new(Pool("log-reader", _workersOfEachKind, BlockingIoWorker.Props()));
         _fileBuilders = new(Pool("file-builder", _workersOfEachKind, BlockingIoWorker.Props()));
 
-        _hashes = new ReplicaHashes(_engine, keys.ApiVersion, store.Clock);
+        _hashes = new ReplicaHasher(_engine, keys.ApiVersion, store.Clock);
         Changes = new ChangeObserver(_engine, settings.Feeds.MemoryBytes);
         var hasher = host.ActorOf(BlockingIoWorker.Props(), "hasher");
         _appliers = new([.. Enumerable.Range(1, settings.Store.Appliers).Select(StartApplier)]);
@@ -130,7 +130,7 @@ internal sealed class StoreWorkers : IDisposable
     /// thread, at the moment when the reads were found to be linearizable, and before the peer can destroy or replace
     /// the data.
     /// </summary>
-    public void Read(IActorRef peer, IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions)
+    public void Read(IActorRef peer, IReadOnlyList<ReadTask> reads, IReadOnlyList<EvaluateCommandTask> decisions)
     {
         reads = _inlineReads.Respond(reads);
         decisions = _inlineReads.Decide(decisions, out var decided);
@@ -150,7 +150,7 @@ internal sealed class StoreWorkers : IDisposable
                 points.Add(task);
         }
 
-        var lookups = new List<DecisionTask>(decisions.Count);
+        var lookups = new List<EvaluateCommandTask>(decisions.Count);
         foreach (var task in decisions)
         {
             if (task.Request.IsScan)
@@ -195,12 +195,12 @@ internal sealed class StoreWorkers : IDisposable
                 }
             }));
 
-        RegionMeasured Measure()
+        SplitCheckResult Measure()
         {
             // Without the kind of keys, a split could separate the versions of a transactional key. The search is
             // repeated later.
             if (!isSearch || !_keys.KnowsKeyKind)
-                return new RegionMeasured(
+                return new SplitCheckResult(
                     region.RegionEpoch.Version,
                     SavedSizeScans.FindSize(_engine, region)
                         ?? _engine.EstimateSize(region.StartKey.Span, region.EndKey.Span),

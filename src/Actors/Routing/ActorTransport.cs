@@ -31,7 +31,7 @@ internal sealed class ActorTransport(
     ulong storeId = 0,
     ICanTell? gateway = null,
     TimeProvider? time = null
-) : IStoreTransport, IPdCalls
+) : IStoreTransport, IPdClient
 {
     /// <summary>
     /// How long callers should wait before they retry a request that this node could not route or serve.
@@ -54,8 +54,8 @@ internal sealed class ActorTransport(
     public async Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        DeliveryState delivery,
-        CallAttempt attempt
+        RequestSendState delivery,
+        AttemptCancellation attempt
     )
     {
         if (request.Context.Sender == RequestSender.Client)
@@ -155,9 +155,9 @@ internal sealed class ActorTransport(
         public override bool IsUndetermined(Exception exception) =>
             exception is RegionCallException { Error.UndeterminedResult: not null };
 
-        public override Exception TimedOut(CallTimeout timeout) =>
+        public override Exception TimedOut(CallTimeoutInfo timeout) =>
             new RegionCallException(
-                timeout.Last == CallFailure.None
+                timeout.Last == AttemptFailure.None
                     ? RegionErrors.DeadlineExceeded()
                     : timeout.Last.Error ?? RegionErrors.ServerIsBusy(timeout.Last.Text, RetryAfter)
             );

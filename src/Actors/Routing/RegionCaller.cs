@@ -36,7 +36,7 @@ internal sealed class RegionCaller(ActorTransport transport, TimeSpan timeout, C
     {
         var call = new Call(
             new CallDescription("request to a region"),
-            CallKind.Read,
+            RetrySafety.Read,
             timeout,
             transport.Environment,
             end

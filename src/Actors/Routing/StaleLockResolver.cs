@@ -10,7 +10,7 @@ namespace TiKvActors.Actors.Routing;
 /// Resolves locks that crashed clients have left, as any client does that encounters them: the primary key of each
 /// transaction decides. Every step is idempotent, and several instances may work concurrently.
 /// </summary>
-internal sealed class StaleLockResolver(IRegionCaller regions, APIVersion mode) : ILockRequests
+internal sealed class StaleLockResolver(IRegionCaller regions, APIVersion mode) : ILockResolverClient
 {
     private const uint LocksPerPage = 256;
 
@@ -78,10 +78,10 @@ internal sealed class StaleLockResolver(IRegionCaller regions, APIVersion mode) 
     public async Task<int> ResolveAsync(IReadOnlyList<LockInfo> locks, ulong now) =>
         locks.Count - (await _transactions.ClearAsync(this, locks, now)).Count;
 
-    Task<T> ILockRequests.SendAsync<T>(ByteString key, Func<IRegionRequest> build) =>
+    Task<T> ILockResolverClient.SendAsync<T>(ByteString key, Func<IRegionRequest> build) =>
         regions.AskAsync<T>(RegionKeys.FromTxnKey(key), ContextFor(key), _ => build());
 
-    async Task ILockRequests.SendAllAsync(
+    async Task ILockResolverClient.SendAllAsync(
         IEnumerable<ByteString> keys,
         Func<IEnumerable<ByteString>, IRegionRequest> build,
         Action<IRegionResponse, int>? take

@@ -13,7 +13,7 @@ internal sealed class BacklogMonitor(NodeState node) : UntypedActor, IWithTimers
 
     private static readonly TimeSpan _interval = TimeSpan.FromMilliseconds(200);
 
-    private readonly StoreBacklog _backlog = new(node.Engines);
+    private readonly WriteStallMonitor _backlog = new(node.Engines);
 
     public ITimerScheduler Timers { get; set; } = null!;
 

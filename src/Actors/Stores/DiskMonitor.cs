@@ -8,7 +8,7 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>Whether the node's disk still has the free space that its engines need. Thread-safe.</summary>
-internal sealed class DiskState
+internal sealed class DiskSpaceState
 {
     private volatile string? _full;
     private long _capacity;
@@ -56,7 +56,7 @@ internal sealed class DiskState
 /// Measures the free space on a node's disk at regular intervals. Writes are refused while the engines still have space
 /// to flush, merge and compact: RocksDB itself stops only at the first write that finds no space.
 /// </summary>
-internal sealed class DiskMonitor(string directory, DiskSettings settings, StoreEngines engines, DiskState state)
+internal sealed class DiskMonitor(string directory, DiskSettings settings, StoreEngines engines, DiskSpaceState state)
     : UntypedActor,
         IWithTimers
 {
@@ -68,7 +68,7 @@ internal sealed class DiskMonitor(string directory, DiskSettings settings, Store
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    public static Props Props(string directory, DiskSettings settings, StoreEngines engines, DiskState state) =>
+    public static Props Props(string directory, DiskSettings settings, StoreEngines engines, DiskSpaceState state) =>
         Akka
             .Actor.Props.Create(() => new DiskMonitor(directory, settings, engines, state))
             .WithDispatcher("tikv.internal.dispatchers.slow");

@@ -47,7 +47,7 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
     }
 
     private readonly StoreContext _store;
-    private readonly StoreKeys _keys;
+    private readonly KeyKindClassifier _keys;
     private readonly FeedSettings _settings;
     private readonly IActorRef _lockCleaner;
     private readonly FeedHub _hub;
@@ -56,7 +56,7 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
 
     public FeedServer(
         StoreContext store,
-        StoreKeys keys,
+        KeyKindClassifier keys,
         ChangeObserver changes,
         FeedStreamTotals totals,
         FeedSettings settings,

@@ -21,10 +21,10 @@ namespace TiKvActors.Actors.Stores;
 /// </summary>
 internal sealed class GarbageCollector(
     StoreContext store,
-    StoreKeys keys,
+    KeyKindClassifier keys,
     PeerRouter router,
     KnownSafePoints safePoints,
-    DiskState disk
+    DiskSpaceState disk
 ) : UntypedActor, IWithTimers
 {
     /// <summary>Sent when PD has reported its safe point, even if that hasn't changed.</summary>
@@ -47,7 +47,7 @@ internal sealed class GarbageCollector(
     private static readonly TimeSpan _pageTimeout = TimeSpan.FromSeconds(20);
     private static readonly TimeSpan _busyPause = TimeSpan.FromMilliseconds(50);
 
-    private readonly StorePressure _pressure = store.Resources.Pressure;
+    private readonly StoreWritePressure _pressure = store.Resources.Pressure;
     private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private GcSchedule _schedule = null!;
 

@@ -11,7 +11,12 @@ namespace TiKvActors.Actors.Stores;
 /// distinguish its rows from the other's. The first write decides. PD records the kind, then this store records it, and
 /// only then the write is accepted. Other stores learn the kind with their next heartbeat, or at their own first write.
 /// </summary>
-internal sealed class KeyKindRecorder(HostActor host, StoreContext store, StoreKeys keys, StoreEngines engines)
+internal sealed class KeyKindRecorder(
+    OwnerActorContext host,
+    StoreContext store,
+    KeyKindClassifier keys,
+    StoreEngines engines
+)
 {
     /// <summary>
     /// Sent by the gateway before the first write. Answered once PD and this store have recorded the kind.

@@ -8,7 +8,7 @@ namespace TiKvActors.Actors.Stores;
 
 /// <summary>Moves leadership to other stores before an orderly stop, so clients don't wait for elections.</summary>
 /// <param name="name">The name of the store in the log.</param>
-internal sealed class LeaderHandOver(HostActor host, PeerRouter router, string name)
+internal sealed class LeaderHandOver(OwnerActorContext host, PeerRouter router, string name)
 {
     /// <summary>Sent once. Answered with <see cref="Ended"/>, after the timeout at the latest.</summary>
     public sealed record Begin(TimeSpan Timeout);

@@ -9,21 +9,21 @@ using TiKvActors.Regions.Stores;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>What the store's actor publishes. Other actors can only read it, through <see cref="NodeState"/>.</summary>
-internal sealed class LocalStoreStatus(AcceptanceStatus acceptance, IReadOnlyList<Protocol.Metapb.Store> knownStores)
+internal sealed class LocalStoreStatus(NodeAcceptance acceptance, IReadOnlyList<Protocol.Metapb.Store> knownStores)
 {
-    public volatile ServingStore? Serving;
-    public volatile AcceptanceStatus Acceptance = acceptance;
+    public volatile StoreHandle? Serving;
+    public volatile NodeAcceptance Acceptance = acceptance;
     public volatile IReadOnlyList<Protocol.Metapb.Store> KnownStores = knownStores;
 }
 
 /// <summary>A store that serves, as the gateway, the metrics and the node's owner see it.</summary>
-internal sealed record ServingStore(
+internal sealed record StoreHandle(
     IActorRef Actor,
     StoreContext Context,
-    StoreKeys Keys,
+    KeyKindClassifier Keys,
     PeerRouter Router,
     StoreTransport Transport,
-    StoreQueues Queues,
+    StoreQueueLengths Queues,
     IActorRef LockCleaner,
     IActorRef Feeds,
     FeedStreamTotals FeedTotals
@@ -33,5 +33,5 @@ internal sealed record ServingStore(
 
     public ulong StoreId => Context.StoreId;
 
-    public StorePressure Pressure => Context.Resources.Pressure;
+    public StoreWritePressure Pressure => Context.Resources.Pressure;
 }

@@ -51,7 +51,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(10);
 
     private readonly StoreContext _store;
-    private readonly StoreKeys _keys;
+    private readonly KeyKindClassifier _keys;
     private readonly PdTime _pdTime;
     private readonly TimeSpan _interval;
     private readonly ActorSelection _pd = Context.ActorSelection(NodePaths.LocalPd);
@@ -71,7 +71,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     /// </summary>
     private ByteString _next = ByteString.Empty;
 
-    public LockCleaner(StoreContext store, StoreKeys keys, PdTime pdTime, TikvSettings settings)
+    public LockCleaner(StoreContext store, KeyKindClassifier keys, PdTime pdTime, TikvSettings settings)
     {
         _store = store;
         _keys = keys;

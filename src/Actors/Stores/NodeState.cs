@@ -16,7 +16,7 @@ internal sealed class NodeState(
     OpenSnapshots snapshots,
     MonotonicClock clock,
     StoreCounters counters,
-    DiskState disk,
+    DiskSpaceState disk,
     LocalStoreStatus store
 )
 {
@@ -28,7 +28,7 @@ internal sealed class NodeState(
 
     public StoreCounters Counters => counters;
 
-    public DiskState Disk => disk;
+    public DiskSpaceState Disk => disk;
 
     public KnownSafePoints SafePoints { get; } = new();
 
@@ -48,15 +48,15 @@ internal sealed class NodeState(
     /// <summary>
     /// Reports, once, that the node must stop, because the cluster continues without it. Called on any thread.
     /// </summary>
-    public required Action<NodeRemoval> ReportRemoval { get; init; }
+    public required Action<NodeRemovalReason> ReportRemoval { get; init; }
 
     public required NodeIdentity Identity { get; init; }
 
     /// <summary>Null until the store serves, and after it has stopped.</summary>
-    public ServingStore? Store => store.Serving;
+    public StoreHandle? Store => store.Serving;
 
     /// <summary>Whether PD has registered the store. Always accepted on a node without a store.</summary>
-    public AcceptanceStatus StoreAcceptance => store.Acceptance;
+    public NodeAcceptance StoreAcceptance => store.Acceptance;
 
     /// <summary>The stores of the cluster, without tombstones, as PD last reported them.</summary>
     public IReadOnlyList<Protocol.Metapb.Store> KnownStores => store.KnownStores;

@@ -28,15 +28,15 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
 {
     private sealed record TickTimer;
 
-    private sealed record RestartPeer(PeerStart Start);
+    private sealed record RestartPeer(StoredPeerState Start);
 
-    private sealed record FirstPeerWritten(ulong RegionId, PeerStart? Start);
+    private sealed record FirstPeerWritten(ulong RegionId, StoredPeerState? Start);
 
     /// <summary>These take 512 KiB. The writes during one transaction should not fill them.</summary>
     private const int ProposedWriteSlots = 1 << 16;
 
-    private readonly HostActor _host;
-    private readonly StoreRole _role;
+    private readonly OwnerActorContext _host;
+    private readonly StoreOrMetaProfile _role;
     private readonly TikvSettings _settings;
     private readonly RequestMonitor _monitor;
     private readonly EntryCacheBudget _cachedLog;
@@ -51,7 +51,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
     /// <summary>True until the peers have run after the last tick.</summary>
     private bool _isTickInProgress;
 
-    public PeerSupervisor(HostActor host, StoreRole role, TikvSettings settings, NodeState node)
+    public PeerSupervisor(OwnerActorContext host, StoreOrMetaProfile role, TikvSettings settings, NodeState node)
     {
         _host = host;
         _role = role;
@@ -60,7 +60,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
         _cachedLog = new EntryCacheBudget(settings.Budget.CachedLogBytes);
         Events = new RegionLog(host.Log);
         Store = NewContext(node);
-        Keys = new StoreKeys(role.Ident.ApiVersion, node.Engines);
+        Keys = new KeyKindClassifier(role.Ident.ApiVersion, node.Engines);
         var sendRate = new SnapshotRateLimiter(settings.Snapshot, node.RequestsPerCore);
         Workers = new StoreWorkers(host, settings, Store, Keys, Queues, node.Engines.Data, node.Snapshots, sendRate);
         Transport = new StoreTransport(host, role, Store, node.Engines, Queues.Linking, settings.CompressesLinks);
@@ -84,7 +84,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
 
     public StoreContext Store { get; }
 
-    public StoreKeys Keys { get; }
+    public KeyKindClassifier Keys { get; }
 
     public StoreWorkers Workers { get; }
 
@@ -92,7 +92,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
 
     public PeerRouter Router { get; } = new();
 
-    public StoreQueues Queues { get; } = new();
+    public StoreQueueLengths Queues { get; } = new();
 
     public DamagedReplicas Damaged { get; } = new();
 
@@ -110,10 +110,10 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
             Raft = _settings.Peer.Raft with { FormerSupportUntil = node.Clock.Now + formerSupport },
             SplitIdsTimeout = _settings.Snapshot.ChunkTimeout,
         };
-        var resources = new StoreResources(new ProposedWrites(ProposedWriteSlots))
+        var resources = new SharedPeerResources(new WriteTimestampCache(ProposedWriteSlots))
         {
             Topology = new StoreTopology(storeId, tickInterval),
-            Pressure = new StorePressure(_settings.Budget.BacklogBytes),
+            Pressure = new StoreWritePressure(_settings.Budget.BacklogBytes),
             RaftLogSpace = new RaftLogSpace(() => disk.Capacity > 0 ? disk.Available : long.MaxValue),
             CachedLog = _cachedLog,
             LockMemory = new MemoryQuota(_settings.Budget.LockBytes),
@@ -129,17 +129,17 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
             config,
             resources,
             node.Clock,
-            new StoreTicks(tickInterval),
+            new StoreTickCounter(tickInterval),
             liveness,
             node.Engines.Data,
-            new RegionRanges(),
+            new RangeOwnership(),
             new ReadProgressTable(),
             _role.Counters
         );
     }
 
     /// <summary>Starts the peers that were found on disk, and their ticks.</summary>
-    public void Start(StoreStates states)
+    public void Start(LoadedPeerStates states)
     {
         _peers.Load(states);
         _host.Timers.StartPeriodicTimer("tick", new TickTimer(), _settings.Store.TickInterval);
@@ -248,7 +248,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
             return;
         var engine = Store.Engine;
         _host.RunSlow($"writing the initial state of region {region.Id}", () =>
-            new FirstPeerWritten(region.Id, PeerStates.WriteFirst(engine, region, self))
+            new FirstPeerWritten(region.Id, PeerStateLoader.WriteFirst(engine, region, self))
         );
     }
 
@@ -331,9 +331,9 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
 
     TimeSpan IStoreHost<IActorRef>.Now => Store.Now;
 
-    public IRegionEvents Events { get; }
+    public IRegionEventListener Events { get; }
 
-    IActorRef IStoreHost<IActorRef>.Start(PeerStart start)
+    IActorRef IStoreHost<IActorRef>.Start(StoredPeerState start)
     {
         var props = Props
             .Create(() => new RegionPeer(start, Store, Workers, Transport, Router, _watchdog, _monitor))
@@ -363,11 +363,11 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
         var engine = Store.Engine;
         var storeId = Store.StoreId;
         _host.RunSlow($"reading the state of region {regionId}", () =>
-            PeerStates.ReadFailedPeer(engine, storeId, regionId, known)
+            PeerStateLoader.ReadFailedPeer(engine, storeId, regionId, known)
         );
     }
 
-    void IStoreHost<IActorRef>.RestartLater(PeerStart start, TimeSpan backoff)
+    void IStoreHost<IActorRef>.RestartLater(StoredPeerState start, TimeSpan backoff)
     {
         Router.NoteFailure(start.RegionId);
         _host.Timers.StartSingleTimer($"restart-{start.RegionId}", new RestartPeer(start), backoff);

@@ -60,7 +60,7 @@ internal static class ReplicaReportCollector
 
     /// <summary>Asks this store, and all others that it knows and can reach.</summary>
     public static async Task<ReplicaAvailability> AskStoresAsync(
-        HostActor host,
+        OwnerActorContext host,
         ulong storeId,
         IReadOnlyDictionary<ulong, string> addresses
     )

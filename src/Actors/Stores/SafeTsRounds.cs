@@ -8,9 +8,9 @@ using TiKvActors.Regions.Stores;
 
 namespace TiKvActors.Actors.Stores;
 
-/// <summary>Runs the rounds of <see cref="SafeTimestamps"/>, each with a new timestamp from PD.</summary>
+/// <summary>Runs the rounds of <see cref="SafeTsAdvancer"/>, each with a new timestamp from PD.</summary>
 internal sealed class SafeTsRounds(
-    HostActor host,
+    OwnerActorContext host,
     StoreContext store,
     PeerRouter router,
     StoreTransport transport,
@@ -20,7 +20,7 @@ internal sealed class SafeTsRounds(
     private sealed record NextRound;
 
     private readonly HashSet<ulong> _watchedRegions = [];
-    private readonly SafeTimestamps _safeTimestamps = new(
+    private readonly SafeTsAdvancer _safeTimestamps = new(
         store.StoreId,
         store.Progress,
         interval * 60,

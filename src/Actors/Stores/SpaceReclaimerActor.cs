@@ -205,7 +205,7 @@ internal sealed class SpaceReclaimerActor : UntypedActor, IWithTimers, ISpaceRec
 
     IReadOnlyList<Region>? ISpaceReclaimerHost.Regions => _node.Store?.Context.Ranges.Owned;
 
-    RegionChanges ISpaceReclaimerHost.Changes => _node.Counters.Changes;
+    RegionWriteTracker ISpaceReclaimerHost.Changes => _node.Counters.Changes;
 
     ExpiryRule ISpaceReclaimerHost.Expiry =>
         _node.Store?.Keys is { } keys ? new ExpiryRule(keys.ApiVersion, _node.PdTime.DropExpiredBefore) : default;

@@ -50,7 +50,7 @@ internal sealed class Store(
     private const string FeedsName = "feeds";
     private const string LocksName = "locks";
 
-    private HostActor _host = null!;
+    private OwnerActorContext _host = null!;
 
     /// <summary>Has only zeros until a new directory has joined.</summary>
     private StoreIdent _ident = new();
@@ -77,7 +77,7 @@ internal sealed class Store(
 
     protected override void PreStart()
     {
-        _host = new HostActor(Context, Timers, Context.ActorSelection(NodePaths.LocalPd));
+        _host = new OwnerActorContext(Context, Timers, Context.ActorSelection(NodePaths.LocalPd));
         if (node.Engines.Ident is { } ident)
             Load(ident);
         else
@@ -155,14 +155,16 @@ internal sealed class Store(
         _host.Log.NodeOpened(node.Engines.Directory, ident.StoreId, ident.ClusterId);
         Become(Loading);
         var engine = node.Engines.Data;
-        _host.RunSlow("reading the states of the store's regions", () => PeerStates.ReadAll(engine, ident.StoreId));
+        _host.RunSlow("reading the states of the store's regions", () =>
+            PeerStateLoader.ReadAll(engine, ident.StoreId)
+        );
     }
 
     private void Loading(object message)
     {
         switch (message)
         {
-            case StoreStates states:
+            case LoadedPeerStates states:
                 Serve(states);
                 break;
             case JobFailed failed:
@@ -173,10 +175,10 @@ internal sealed class Store(
         }
     }
 
-    private void Serve(StoreStates states)
+    private void Serve(LoadedPeerStates states)
     {
         Become(Serving);
-        var role = new StoreRole(
+        var role = new StoreOrMetaProfile(
             _ident,
             node.Counters,
             "tikv.internal.dispatchers.region",
@@ -207,7 +209,7 @@ internal sealed class Store(
             "tikv.internal.dispatchers.feeds",
             FeedsName
         );
-        status.Serving = new ServingStore(
+        status.Serving = new StoreHandle(
             Self,
             store,
             keys,
@@ -296,7 +298,7 @@ internal sealed class Store(
     }
 
     /// <summary>Stops serving, and ignores all messages until the node's owner stops the node.</summary>
-    private void Stop(NodeRemoval removal)
+    private void Stop(NodeRemovalReason removal)
     {
         Become(_ => { });
         status.Serving = null;

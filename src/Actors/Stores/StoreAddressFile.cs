@@ -52,7 +52,7 @@ internal sealed class StoreAddressFile(
 
     public IReadOnlyList<Protocol.Metapb.Store> Read() => atStart;
 
-    public void Write(IReadOnlyList<Protocol.Metapb.Store> stores, HostActor host)
+    public void Write(IReadOnlyList<Protocol.Metapb.Store> stores, OwnerActorContext host)
     {
         var bytes = new KnownStores { Stores = { stores }, HeardAt = { HeardAt } }.ToByteArray();
         host.RunSlow("writing the table of stores", () =>

@@ -12,7 +12,7 @@ namespace TiKvActors.Actors.Stores;
 
 /// <summary>Sends the heartbeats of a store and of its regions to PD, and forwards PD's responses.</summary>
 internal sealed class StoreHeartbeats(
-    HostActor host,
+    OwnerActorContext host,
     StoreContext store,
     PeerSupervisor peers,
     NodeState node,

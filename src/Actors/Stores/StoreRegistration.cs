@@ -15,7 +15,7 @@ namespace TiKvActors.Actors.Stores;
 /// </summary>
 /// <param name="stop">Stops the store permanently.</param>
 internal sealed class StoreRegistration(
-    HostActor host,
+    OwnerActorContext host,
     StoreContext store,
     PeerSupervisor peers,
     StoreResolver resolver,
@@ -24,7 +24,7 @@ internal sealed class StoreRegistration(
     LocalStoreStatus status,
     Protocol.Metapb.Store description,
     TimeSpan retryInterval,
-    Action<NodeRemoval> stop
+    Action<NodeRemovalReason> stop
 )
 {
     private sealed record Ask;
@@ -67,7 +67,7 @@ internal sealed class StoreRegistration(
             // PD has registered another process or address for the store, or doesn't know the store.
             case StoreHeartbeatResponse { Header.Error: { Type: not ErrorType.NotBootstrapped } } when _isRegistered:
                 _isRegistered = false;
-                status.Acceptance = AcceptanceStatus.Awaited;
+                status.Acceptance = NodeAcceptance.Awaited;
                 Start();
                 return true;
             case PutStoreResponse { ServedAt.Length: > 0 } response:
@@ -105,7 +105,7 @@ internal sealed class StoreRegistration(
 
     private void OnRefused(string reason)
     {
-        status.Acceptance = AcceptanceStatus.Refused($"PD refuses store {store.StoreId}: {reason}");
+        status.Acceptance = NodeAcceptance.Refused($"PD refuses store {store.StoreId}: {reason}");
         if (host.IsNewRefusal(reason))
             host.Log.StoreRefused(store.StoreId, reason);
     }
@@ -129,7 +129,7 @@ internal sealed class StoreRegistration(
         }
 
         _isRegistered = true;
-        status.Acceptance = AcceptanceStatus.Given;
+        status.Acceptance = NodeAcceptance.Given;
         node.Identity.NoteStoreRegistered();
         host.Self.Tell(new Ask());
     }
@@ -154,8 +154,8 @@ internal sealed class StoreRegistration(
             host.Log.StoreRemovalComplete(store.StoreId, _directory);
         else
             host.Log.StoreRemoved(store.StoreId, message);
-        status.Acceptance = AcceptanceStatus.Refused(message);
-        stop(new NodeRemoval(message, isPlanned));
+        status.Acceptance = NodeAcceptance.Refused(message);
+        stop(new NodeRemovalReason(message, isPlanned));
     }
 
     private void OnBootstrapped(Region region)

@@ -10,7 +10,7 @@ namespace TiKvActors.Actors.Stores;
 
 /// <summary>Learns the addresses and sites of the other stores from PD, and saves them in the directory.</summary>
 internal sealed class StoreResolver(
-    HostActor host,
+    OwnerActorContext host,
     StoreContext store,
     StoreTransport transport,
     StoreAddressFile file,

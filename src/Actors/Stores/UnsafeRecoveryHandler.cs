@@ -10,7 +10,7 @@ namespace TiKvActors.Actors.Stores;
 
 /// <summary>Helps PD to recover regions after other stores were lost permanently.</summary>
 internal sealed class UnsafeRecoveryHandler(
-    HostActor host,
+    OwnerActorContext host,
     StoreContext store,
     PeerSupervisor peers,
     PeerRouter router,
@@ -75,7 +75,7 @@ internal sealed class UnsafeRecoveryHandler(
         var storeId = store.StoreId;
         host.RunSlow("reading the regions for PD", () =>
         {
-            var regions = PeerStates.RegionsIn(engine);
+            var regions = PeerStateLoader.RegionsIn(engine);
             var indices = regions
                 .Where(r => r.Peers.Any(p => p.StoreId == storeId && p.Role == Protocol.Metapb.PeerRole.Learner))
                 .ToDictionary(

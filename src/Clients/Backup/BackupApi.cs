@@ -138,7 +138,7 @@ public sealed class BackupApi
                     options.OnNotice?.Invoke($"the newest complete backup is {files.Name}");
                 return await RunJobAsync(files, (await files.ReadCompleteAsync(cancellation)).Manifest);
 
-                async Task<T> RunJobAsync(IRowFiles rows, Manifest manifest) =>
+                async Task<T> RunJobAsync(IBackupDataFiles rows, Manifest manifest) =>
                     await run(await RestoreJob.OpenAsync(cluster, rows, manifest, options, cancellation));
             },
             cancellation

@@ -80,7 +80,7 @@ public sealed class BackupInfo
 
     internal Timeline? Timeline { get; init; }
 
-    internal TimelinePoint Point => new(Name, ClusterId, Timestamp, Mark, Timeline);
+    internal BackupHistoryPosition Point => new(Name, ClusterId, Timestamp, Mark, Timeline);
 }
 
 /// <summary>The raw or the transactional keys of one range.</summary>

@@ -221,7 +221,7 @@ public sealed class BackupLocation : IDisposable
         CancellationToken cancellation
     )
     {
-        var points = new List<TimelinePoint>();
+        var points = new List<BackupHistoryPosition>();
         foreach (var name in await ListLogNamesAsync(cancellation))
         {
             var (segments, problems) = await LogOf(name, key: null).ReadSegmentsAsync(cancellation);

@@ -6,7 +6,7 @@ namespace TiKvActors.Backup;
 /// <summary>The position in a cluster's history at which a backup or a part of a log was written.</summary>
 /// <param name="Name">The name of the backup or the log.</param>
 /// <param name="Timeline">Null for a backup that has just begun.</param>
-internal sealed record TimelinePoint(
+internal sealed record BackupHistoryPosition(
     string Name,
     ulong ClusterId,
     ulong Timestamp,
@@ -19,7 +19,7 @@ internal sealed record TimelinePoint(
         ClusterId == clusterId && !current.Has(Mark) && !current.HasForgotten(Timestamp);
 
     /// <summary>Returns whether the history up to this point contains the other point.</summary>
-    public bool Follows(TimelinePoint other)
+    public bool Follows(BackupHistoryPosition other)
     {
         if (Timeline is null)
             return false;
@@ -35,9 +35,9 @@ internal sealed record TimelinePoint(
 internal static class DivergedHistories
 {
     /// <summary>Returns the last point of each history. There are several if histories have diverged.</summary>
-    public static List<TimelinePoint> FindEnds(IEnumerable<TimelinePoint> points)
+    public static List<BackupHistoryPosition> FindEnds(IEnumerable<BackupHistoryPosition> points)
     {
-        var ends = new List<TimelinePoint>();
+        var ends = new List<BackupHistoryPosition>();
         foreach (var point in points.Where(point => point.Timeline is not null))
         {
             if (ends.Exists(end => end.Follows(point)))
@@ -55,8 +55,8 @@ internal static class DivergedHistories
     /// <exception cref="InvalidRequestException">The histories of the candidates' cluster have diverged.</exception>
     public static void RequireOne(
         BackupLocation location,
-        IReadOnlyList<TimelinePoint> candidates,
-        IEnumerable<TimelinePoint> others
+        IReadOnlyList<BackupHistoryPosition> candidates,
+        IEnumerable<BackupHistoryPosition> others
     )
     {
         var clusters = candidates.Select(point => point.ClusterId).ToHashSet();
@@ -69,7 +69,7 @@ internal static class DivergedHistories
                 + string.Join(", or ", ends.Select(Describe))
         );
 
-        string Describe(TimelinePoint end)
+        string Describe(BackupHistoryPosition end)
         {
             var unshared = candidates.Where(point => end.Follows(point) && ends.Count(e => e.Follows(point)) == 1);
             var newest = unshared.MaxBy(point => point.Timestamp) ?? end;

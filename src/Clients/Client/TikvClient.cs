@@ -117,7 +117,7 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     public async Task<ClusterClock> GetClockAsync(CancellationToken cancellationToken = default)
     {
         var call = await Cluster
-            .StartAsync("reading the clock", CallKind.Read, cancellationToken)
+            .StartAsync("reading the clock", RetrySafety.Read, cancellationToken)
             .ConfigureAwait(false);
         return await Cluster.Timeline.GetClockAsync(call).ConfigureAwait(false);
     }

@@ -14,7 +14,7 @@ internal readonly record struct AccessDecision(IRegionResponse? Response, string
     /// <summary>Returns an error after which clients don't retry.</summary>
     public static AccessDecision Deny(IRegionRequest request, string denial)
     {
-        var response = TikvResponses.ResponseTo(request).WithError(denial);
+        var response = ResponseTypeLookup.ResponseTo(request).WithError(denial);
         // Raw scans and batch gets have no field for an error, and client-go treats a pair with an error as an absent
         // key.
         if (response is IPairsResponse and not IKeyErrorResponse)
@@ -28,7 +28,7 @@ internal readonly record struct AccessDecision(IRegionResponse? Response, string
 
     public static AccessDecision Retry(IRegionRequest request, Protocol.Errorpb.Error error)
     {
-        var response = TikvResponses.ResponseTo(request);
+        var response = ResponseTypeLookup.ResponseTo(request);
         response.RegionError = error;
         return new(response);
     }

@@ -19,7 +19,7 @@ internal sealed class PdRateLimiter
 
     /// <param name="now">Monotonic.</param>
     /// <returns>False if the request has to wait.</returns>
-    public bool TryAdmit(AccessRules rules, Caller caller, object request, TimeSpan now) =>
+    public bool TryAdmit(IndexedAccessPolicy rules, Caller caller, object request, TimeSpan now) =>
         request switch
         {
             _ when rules.Allow(caller, AccessLevel.Admin) => true,

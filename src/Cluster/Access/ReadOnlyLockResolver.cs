@@ -13,7 +13,7 @@ namespace TiKvActors.Cluster.Access;
 /// commit half of a transaction, or roll back half of one that is committed. So the store finds the outcome itself, and
 /// the reader's claims are ignored. Thread-safe.
 /// </summary>
-internal sealed class ReadOnlyLockResolver(IGuardedStore store)
+internal sealed class ReadOnlyLockResolver(IStoreAuthorizerHost store)
 {
     /// <summary>How far a timestamp may be ahead of the time that the store knows.</summary>
     private const long MaxMillisecondsAhead = 10_000;

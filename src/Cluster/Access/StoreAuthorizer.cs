@@ -10,7 +10,7 @@ namespace TiKvActors.Cluster.Access;
 /// <summary>
 /// Checks the requests to one store against the caller's grants, and against the limits of their keyspace. Thread-safe.
 /// </summary>
-internal sealed class StoreAuthorizer(IGuardedStore store)
+internal sealed class StoreAuthorizer(IStoreAuthorizerHost store)
 {
     private readonly ConcurrentDictionary<uint, TokenBucket> _buckets = new();
     private readonly ReadOnlyLockResolver _readerLocks = new(store);
@@ -20,11 +20,11 @@ internal sealed class StoreAuthorizer(IGuardedStore store)
 
     /// <summary>Checks a request. An allowed request may have been modified.</summary>
     /// <param name="now">Monotonic.</param>
-    public AccessDecision Check(AccessRules rules, Caller caller, IRegionRequest request, TimeSpan now)
+    public AccessDecision Check(IndexedAccessPolicy rules, Caller caller, IRegionRequest request, TimeSpan now)
     {
         if (!rules.ApplyTo(caller) && !rules.HasLimits)
             return default;
-        var (level, keys) = StoreRequest.Of(request, rules.HasKeyspaces);
+        var (level, keys) = KvAccessRule.Of(request, rules.HasKeyspaces);
         if (rules.Authorize(caller, new Permission(keys is null ? level : AccessLevel.User)) is { } denial)
             return AccessDecision.Deny(request, denial);
         if (keys?.Keyspace is { } keyspace)
@@ -41,7 +41,7 @@ internal sealed class StoreAuthorizer(IGuardedStore store)
 
     /// <summary>Checks a request without keys, which may act on its whole region.</summary>
     private AccessDecision CheckByRegion(
-        AccessRules rules,
+        IndexedAccessPolicy rules,
         Caller caller,
         IRegionRequest request,
         AccessLevel level,
@@ -56,7 +56,7 @@ internal sealed class StoreAuthorizer(IGuardedStore store)
             || region.RegionEpoch.Version != context.RegionEpoch?.Version
         )
             return AccessDecision.Retry(request, RegionErrors.RegionNotFound(context.RegionId));
-        if (KeyspaceFinder.OfRegionKeys(region.StartKey, region.EndKey, rules.HasKeyspaces) is { } keyspace)
+        if (RequestKeyspaceFinder.OfRegionKeys(region.StartKey, region.EndKey, rules.HasKeyspaces) is { } keyspace)
             return CheckIn(rules, caller, request, new Permission(level, keyspace), now);
         return AccessDecision.Busy(
             request,
@@ -65,7 +65,7 @@ internal sealed class StoreAuthorizer(IGuardedStore store)
     }
 
     private AccessDecision CheckIn(
-        AccessRules rules,
+        IndexedAccessPolicy rules,
         Caller caller,
         IRegionRequest request,
         Permission permission,
@@ -89,11 +89,11 @@ internal sealed class StoreAuthorizer(IGuardedStore store)
         if (
             limit.MaxBytes > 0
             && Sizes.GetValueOrDefault(limit.KeyspaceId) >= limit.MaxBytes
-            && StoreRequest.AddsData(request)
+            && KvAccessRule.AddsData(request)
         )
         {
             return new AccessDecision(
-                TikvResponses
+                ResponseTypeLookup
                     .ResponseTo(request)
                     .WithError(
                         $"keyspace {limit.Keyspace} has reached its size limit of {limit.MaxBytes >> 20} MiB: "
@@ -106,7 +106,7 @@ internal sealed class StoreAuthorizer(IGuardedStore store)
             limit.RequestsPerSecond == 0
             || _buckets
                 .GetOrAdd(limit.KeyspaceId, _ => TokenBucket.PerSecond())
-                .TryTake(limit.RequestsPerSecond, now, mayBorrow: StoreRequest.FinishesTransaction(request))
+                .TryTake(limit.RequestsPerSecond, now, mayBorrow: KvAccessRule.FinishesTransaction(request))
             ? default
             : AccessDecision.Busy(
                 request,

@@ -18,7 +18,7 @@ internal static class UserGcBarriers
 
     /// <summary>Changes a request that is about barriers. Leaves all others alone.</summary>
     /// <returns>The error for the caller; null if the request may continue.</returns>
-    public static string? Confine(AccessRules rules, Caller caller, object request, DateTimeOffset now)
+    public static string? Confine(IndexedAccessPolicy rules, Caller caller, object request, DateTimeOffset now)
     {
         if (rules.Allow(caller, AccessLevel.Admin))
             return null;

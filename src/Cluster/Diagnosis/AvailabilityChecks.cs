@@ -7,7 +7,7 @@ namespace TiKvActors.Cluster.Diagnosis;
 /// <summary>Checks that the nodes, PD and the meta group respond.</summary>
 internal static class AvailabilityChecks
 {
-    public static IEnumerable<Finding> Run(ClusterReport report, Outage outage)
+    public static IEnumerable<Finding> Run(ClusterReport report, OutageImpact outage)
     {
         if (outage.HasNodes)
             yield return Describe(outage, isPdUnavailable: report.PdError.Length > 0);
@@ -42,7 +42,7 @@ internal static class AvailabilityChecks
     }
 
     /// <summary>Returns one finding for all nodes that are out of service, with all that follows from it.</summary>
-    private static Finding Describe(Outage outage, bool isPdUnavailable)
+    private static Finding Describe(OutageImpact outage, bool isPdUnavailable)
     {
         var causes = new List<string>();
         if (outage.Absent.Count > 0)
@@ -87,7 +87,7 @@ internal static class AvailabilityChecks
         return finding.Quoting(outage.Silent.SelectMany(n => n.Problems));
     }
 
-    private static string Remedy(Outage outage)
+    private static string Remedy(OutageImpact outage)
     {
         var isOne = outage.Absent.Count + outage.Silent.Count == 1;
         var first =

@@ -11,7 +11,7 @@ internal static class ClusterDiagnosis
     /// <summary>Fills the report's findings and its lists of checks.</summary>
     public static void AddFindings(ClusterReport report, ClusterLayout layout)
     {
-        var outage = new Outage(report, layout);
+        var outage = new OutageImpact(report, layout);
         var answered = report.Nodes.Where(n => n.Error.Length == 0).ToList();
         var inspected = answered.FindAll(n => !outage.Explains(n));
         Finding?[] findings =

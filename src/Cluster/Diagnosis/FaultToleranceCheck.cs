@@ -6,7 +6,7 @@ namespace TiKvActors.Cluster.Diagnosis;
 /// <summary>Determines which further failures would leave PD and every region with a majority.</summary>
 internal static class FaultToleranceCheck
 {
-    public static IEnumerable<Survival> Run(ClusterReport report, ClusterLayout layout, Outage outage)
+    public static IEnumerable<Survival> Run(ClusterReport report, ClusterLayout layout, OutageImpact outage)
     {
         if (layout.VoterSets is null || report.PdError.Length > 0)
             yield break;

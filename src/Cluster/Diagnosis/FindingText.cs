@@ -60,7 +60,7 @@ internal static class FindingText
 
     /// <summary>Returns "1 region", or "2 regions".</summary>
     public static string Count(ulong count, string noun) =>
-        string.Create(CultureInfo.InvariantCulture, $"{count:N0} {EnglishText.Plural(count, noun)}");
+        string.Create(CultureInfo.InvariantCulture, $"{count:N0} {Plurals.Plural(count, noun)}");
 
     public static string RegionsHave(ulong count) => $"{Count(count, "region")} {(count == 1 ? "has" : "have")}";
 

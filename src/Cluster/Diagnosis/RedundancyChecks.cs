@@ -22,7 +22,7 @@ internal static class RedundancyChecks
         "has a damaged file",
     ];
 
-    public static IEnumerable<Finding> Run(ClusterReport report, ClusterLayout layout, Outage outage)
+    public static IEnumerable<Finding> Run(ClusterReport report, ClusterLayout layout, OutageImpact outage)
     {
         if (report.Replication is not { } replication)
             yield break;

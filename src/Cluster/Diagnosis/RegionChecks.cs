@@ -12,7 +12,7 @@ internal static class RegionChecks
 {
     private const string AskPd = "PD's explanation of a region says what its repair waits for";
 
-    public static IEnumerable<Finding?> Run(ClusterReport report, Outage outage)
+    public static IEnumerable<Finding?> Run(ClusterReport report, OutageImpact outage)
     {
         if (report.Regions is not { } check)
             yield break;
@@ -125,7 +125,7 @@ internal static class RegionChecks
             return null;
         if (report.Stores.Where(s => s.Damage.Length > 0).ToList() is [_, ..] stores)
         {
-            var names = $"{EnglishText.Plural(stores.Count, "store")} {List(stores.Select(s => $"{s.Store.Id}"))}";
+            var names = $"{Plurals.Plural(stores.Count, "store")} {List(stores.Select(s => $"{s.Store.Id}"))}";
             return Warning(
                     CheckNames.Disks,
                     $"files of {names} are damaged",

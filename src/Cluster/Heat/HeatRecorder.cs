@@ -115,7 +115,7 @@ internal sealed class HeatRecorder
         {
             var sums = new RangeSums(Boundaries.Count);
             sums.Add(
-                _places.Select((p, i) => new RangeValue(p.From, p.To, _readings[i][metric])).Where(r => r.Value > 0),
+                _places.Select((p, i) => new RangeTotal(p.From, p.To, _readings[i][metric])).Where(r => r.Value > 0),
                 weight
             );
             return new KeyRangeHistogram(Boundaries, sums.TakeInto(new double[Boundaries.Count])).EncodeWithin(

@@ -21,12 +21,12 @@ internal sealed class KeyRangeHistogram(KeyBoundaries boundaries, double[] value
 
     /// <summary>Returns the ranges that have a value, as indexes of finer boundaries.</summary>
     /// <param name="finer">Includes all boundaries of this histogram.</param>
-    public RangeValue[] Locate(KeyBoundaries finer) =>
+    public RangeTotal[] Locate(KeyBoundaries finer) =>
         [
             .. Enumerable
                 .Range(0, boundaries.Count)
                 .Where(i => values[i] > 0)
-                .Select(i => new RangeValue(
+                .Select(i => new RangeTotal(
                     finer.IndexOf(boundaries.Starts[i]),
                     finer.IndexAfter(boundaries.EndOf(i)),
                     values[i]

@@ -3,7 +3,7 @@ namespace TiKvActors.Cluster.Heat;
 /// <summary>
 /// The total of the ranges of a <see cref="KeyBoundaries"/> from one index up to, but not including, another.
 /// </summary>
-internal readonly record struct RangeValue(int From, int To, double Value);
+internal readonly record struct RangeTotal(int From, int To, double Value);
 
 /// <summary>
 /// Sums values whose ranges overlap, because they come from several stores or times, or from before and after a split.
@@ -20,7 +20,7 @@ internal sealed class RangeSums(int count)
     private readonly int[] _coverSteps = new int[count + 1];
 
     /// <param name="weight">The factor by which the values are multiplied.</param>
-    public void Add(IEnumerable<RangeValue> values, double weight)
+    public void Add(IEnumerable<RangeTotal> values, double weight)
     {
         foreach (var (from, to, value) in values)
         {

@@ -5,7 +5,7 @@ namespace TiKvActors.Cluster.Membership;
 /// <summary>
 /// The state of an actor system's membership. An actor system joins a cluster only once in its lifetime.
 /// </summary>
-internal enum MemberPhase
+internal enum AkkaMemberPhase
 {
     Outside,
 
@@ -27,16 +27,16 @@ internal enum MemberPhase
 /// <param name="Members">The members of the cluster, including this system, except those that are down.</param>
 /// <param name="Clients">The members that only use the cluster.</param>
 internal sealed record AkkaClusterView(
-    MemberPhase Phase,
+    AkkaMemberPhase Phase,
     IReadOnlySet<SystemAddress> Members,
     IReadOnlySet<SystemAddress> Clients
 )
 {
     public static readonly AkkaClusterView None = new(
-        MemberPhase.Outside,
+        AkkaMemberPhase.Outside,
         new HashSet<SystemAddress>(),
         new HashSet<SystemAddress>()
     );
 
-    public bool IsMember => Phase is MemberPhase.Joining or MemberPhase.Up or MemberPhase.Leaving;
+    public bool IsMember => Phase is AkkaMemberPhase.Joining or AkkaMemberPhase.Up or AkkaMemberPhase.Leaving;
 }

@@ -7,7 +7,7 @@ namespace TiKvActors.Cluster.Membership;
 internal static class BootstrapGuard
 {
     /// <returns>Why the node's cluster can't take the joiner, with the remedy; null if it can.</returns>
-    public static string? CheckGrowth(JoinSettings settings, LocalNode node, string joiner) =>
+    public static string? CheckGrowth(JoinSettings settings, LocalNodeInfo node, string joiner) =>
         node.Members is [var only]
         && only.Id == node.MemberId
         && settings.MayBootstrapWithout(OtherNodes(settings, node).Append(joiner))
@@ -19,7 +19,7 @@ internal static class BootstrapGuard
         settings.TrustsEmptyDiscovery ? $"this node {Risk(settings, [])}" : null;
 
     /// <returns>A warning if the cluster has grown although the node's settings are unsafe; otherwise null.</returns>
-    public static string? CheckSettings(JoinSettings settings, LocalNode node)
+    public static string? CheckSettings(JoinSettings settings, LocalNodeInfo node)
     {
         var others = OtherNodes(settings, node);
         return others.Count > 0 && settings.MayBootstrapWithout(others)
@@ -28,7 +28,7 @@ internal static class BootstrapGuard
     }
 
     /// <summary>Returns the addresses of the cluster's other nodes that keep data, the PD nodes first.</summary>
-    public static IReadOnlyList<string> OtherNodes(JoinSettings settings, LocalNode node) =>
+    public static IReadOnlyList<string> OtherNodes(JoinSettings settings, LocalNodeInfo node) =>
         [
             .. node
                 .Members.Where(m => m.Id != node.MemberId)

@@ -129,7 +129,7 @@ internal sealed class ClusterFormation
             return;
         }
 
-        if (_view.Phase == MemberPhase.Downed)
+        if (_view.Phase == AkkaMemberPhase.Downed)
         {
             // The meta group responds, so a new actor system of this node can join. Before that, this one continues to
             // serve what it can.
@@ -259,7 +259,7 @@ internal sealed class ClusterFormation
     public void SingletonEnded(AkkaClusterView view)
     {
         Observe(view);
-        if (_view.Phase == MemberPhase.Up)
+        if (_view.Phase == AkkaMemberPhase.Up)
             Restart(
                 new RestartReason(
                     RestartCause.SingletonLost,
@@ -272,17 +272,17 @@ internal sealed class ClusterFormation
         _view.Phase switch
         {
             _ when _hasEnded => MembershipStatus.Outside,
-            MemberPhase.Outside when _self.Equals(_initiator) => MembershipStatus.Forming,
-            MemberPhase.Joining => MembershipStatus.Joining,
-            MemberPhase.Up => MembershipStatus.Up,
-            MemberPhase.Leaving => MembershipStatus.Leaving,
+            AkkaMemberPhase.Outside when _self.Equals(_initiator) => MembershipStatus.Forming,
+            AkkaMemberPhase.Joining => MembershipStatus.Joining,
+            AkkaMemberPhase.Up => MembershipStatus.Up,
+            AkkaMemberPhase.Leaving => MembershipStatus.Leaving,
             _ => MembershipStatus.Outside,
         };
 
     private void Observe(AkkaClusterView view)
     {
         _view = view;
-        if (view.Phase == MemberPhase.Left)
+        if (view.Phase == AkkaMemberPhase.Left)
             _hasEnded = true;
         else if (view.IsMember && Incarnation == 0 && _self.Equals(_initiator))
             Incarnation = _newestIncarnation;
@@ -316,13 +316,13 @@ internal sealed class ClusterFormation
         // Asking a voter is what shows whether its connections are still refused: nothing else may have a message for
         // it.
         var isRefusing = _refusals.Values.Any(series => now - series.Last <= _settings.QuarantineTimeout);
-        var settled = _view.Phase == MemberPhase.Up && Incarnation != 0 && _unconfirmedSince is null && !isRefusing;
+        var settled = _view.Phase == AkkaMemberPhase.Up && Incarnation != 0 && _unconfirmedSince is null && !isRefusing;
         _nextRound = now + (settled ? _settings.CheckInterval : _settings.RetryInterval);
     }
 
     private void Decide(bool leads, TimeSpan now)
     {
-        if (_view.Phase == MemberPhase.Downed)
+        if (_view.Phase == AkkaMemberPhase.Downed)
         {
             EndRound(now);
             return;
@@ -427,7 +427,7 @@ internal sealed class ClusterFormation
         if (IsOutnumbered(otherMembers))
             return "the cluster has split, and the PD nodes of the part that continues do not list this node as a "
                 + "member";
-        if (_view.Phase == MemberPhase.Joining && !otherMembers.Any(f => f.KnowsRequester))
+        if (_view.Phase == AkkaMemberPhase.Joining && !otherMembers.Any(f => f.KnowsRequester))
             return "this node is still joining, but no PD node that is Up lists it as a member";
         return null;
     }

@@ -8,7 +8,7 @@ namespace TiKvActors.Cluster.Membership;
 /// <code>
 ///   empty directory ──► ClusterDiscovery ──┐
 ///                                       ├──► confirmed ──► (ClusterFormation, store registered) ──► PdMemberCandidacy
-///   directory with data ► IdentityCheck ┘
+///   directory with data ► ClusterIdCheck ┘
 /// </code>
 /// The caller passes in the monotonic time. Actions to execute are collected in <see cref="Actions"/>.
 /// </summary>
@@ -52,11 +52,11 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
     /// <summary>What is wrong with the join list of a node that serves, each with its remedy.</summary>
     public IReadOnlyList<string> Warnings { get; private set; } = [];
 
-    public void Tick(LocalNode node, TimeSpan now)
+    public void Tick(LocalNodeInfo node, TimeSpan now)
     {
         if (_isRefused)
             return;
-        var isOutside = node.View.Phase == MemberPhase.Outside;
+        var isOutside = node.View.Phase == AkkaMemberPhase.Outside;
         var isDue = isOutside || now >= _nextProbes;
         if (isDue)
             Discover(now);
@@ -75,7 +75,7 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
 
         // The store comes first. If PD refuses it, the node will stop, and must leave no dead member behind.
         var isRegistered = node.IsStoreRegistered || !settings.HasStore;
-        if (settings.MayRunPd && node is { View.Phase: MemberPhase.Up, MemberList.Table: not null } && isRegistered)
+        if (settings.MayRunPd && node is { View.Phase: AkkaMemberPhase.Up, MemberList.Table: not null } && isRegistered)
             Claim(node);
     }
 
@@ -87,7 +87,7 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
     }
 
     /// <summary>Returns the response to another node's probe.</summary>
-    public JoinState Respond(string caller, LocalNode node, TimeSpan now)
+    public JoinState Respond(string caller, LocalNodeInfo node, TimeSpan now)
     {
         _contacts.NoteCaller(caller, now);
         if (_contacts.Listed.Contains(caller) && !_contacts.HasResponded(caller, now))
@@ -129,11 +129,11 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
         Actions.Add(new JoinAction.Discover(service));
     }
 
-    private void Judge(LocalNode node, ProbeResults contacts, TimeSpan now)
+    private void Judge(LocalNodeInfo node, ProbeResults contacts, TimeSpan now)
     {
         Blocker = "";
         FollowMoves(node, contacts);
-        if (node.View.Phase != MemberPhase.Outside)
+        if (node.View.Phase != AkkaMemberPhase.Outside)
             Warnings = [.. FindWarnings(node, contacts)];
         else if (_started is not null)
             IsConfirmed = node.MemberId != 0;
@@ -143,7 +143,7 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
             CheckIdentity(node, contacts);
     }
 
-    private void Search(LocalNode node, ProbeResults contacts, TimeSpan now)
+    private void Search(LocalNodeInfo node, ProbeResults contacts, TimeSpan now)
     {
         var hasListened = now - _firstProbes >= timing.CheckInterval * 1.25;
         var result = ClusterDiscovery.Decide(settings, node.Membership, contacts, hasListened);
@@ -158,14 +158,14 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
                 UseGroupOf(join.ProbedNode, replacesMemberList: join.ProbedNode.State.GroupId != node.GroupId);
                 break;
             case DiscoveryResult.Bootstrap { Members: var members }:
-                var memberList = new MetaMemberList { Table = MemberTable.Of(members) };
+                var memberList = new MetaMemberList { Table = MemberTableRules.Of(members) };
                 Actions.Add(new JoinAction.UseGroup(0, memberList, ReplacesMemberList: true));
                 Start(new JoinAction.StartMember(members.Single(m => m.Address == settings.Self).Id, members));
                 break;
         }
     }
 
-    private void CheckIdentity(LocalNode node, ProbeResults contacts)
+    private void CheckIdentity(LocalNodeInfo node, ProbeResults contacts)
     {
         if (settings.IsStandalone && node is { MemberId: 0, Members.Count: 0 })
         {
@@ -176,15 +176,15 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
             return;
         }
 
-        var decision = IdentityCheck.Decide(settings, node, contacts, hasServed);
-        IsConfirmed = decision.Verdict == IdentityStatus.Confirmed;
+        var decision = ClusterIdCheck.Decide(settings, node, contacts, hasServed);
+        IsConfirmed = decision.Verdict == ClusterIdVerdict.Confirmed;
         Blocker = decision.Reason;
         var otherMembers = contacts.Responders.Where(c =>
-            IdentityCheck.AreSame(node.Identity, c.Identity) == true
+            ClusterIdCheck.AreSame(node.Identity, c.Identity) == true
             && c.State is { GroupId: not 0, MemberList.Table: not null }
             && (node.Identity.GroupId == 0 || c.State.GroupId == node.Identity.GroupId)
         );
-        if (decision.Verdict == IdentityStatus.Refused)
+        if (decision.Verdict == ClusterIdVerdict.Refused)
             Refuse(decision.Reason);
         else if (otherMembers.MaxBy(c => c.State.MemberList.Revision) is { } best)
             UseGroupOf(best, replacesMemberList: false);
@@ -197,7 +197,7 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
     /// Uses the addresses at which members respond. Only a majority can record a move in the table, and that majority
     /// may need the member that has moved.
     /// </summary>
-    private void FollowMoves(LocalNode node, ProbeResults contacts)
+    private void FollowMoves(LocalNodeInfo node, ProbeResults contacts)
     {
         foreach (var member in node.Members.Where(m => m.Id != node.MemberId))
         {
@@ -212,7 +212,7 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
         }
     }
 
-    private void Claim(LocalNode node)
+    private void Claim(LocalNodeInfo node)
     {
         var step = PdMemberCandidacy.Next(settings, node, _isStarting);
         IsSettled = step is null;
@@ -246,15 +246,15 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
         Actions.Add(new JoinAction.Refuse(reason));
     }
 
-    private IEnumerable<string> FindWarnings(LocalNode node, ProbeResults contacts)
+    private IEnumerable<string> FindWarnings(LocalNodeInfo node, ProbeResults contacts)
     {
         if (BootstrapGuard.CheckSettings(settings, node) is { } risk)
             yield return risk;
-        var foreign = contacts.Responders.Where(c => IdentityCheck.AreSame(node.Identity, c.Identity) == false);
+        var foreign = contacts.Responders.Where(c => ClusterIdCheck.AreSame(node.Identity, c.Identity) == false);
         foreach (var other in foreign)
         {
             if (
-                IdentityCheck.DescribeOtherCluster(settings, node, other, contacts.Listed.Contains(other.Address)) is
+                ClusterIdCheck.DescribeOtherCluster(settings, node, other, contacts.Listed.Contains(other.Address)) is
                 { } competitor
             )
                 yield return competitor;

@@ -114,7 +114,7 @@ internal sealed class MetaAdmission(IReadOnlyList<MetaMember> members, MetaMembe
 
     /// <summary>Returns the response to a member that is not an initial member.</summary>
     /// <param name="admission">The decision according to the group's member table.</param>
-    public MetaHelloResponse Respond(MetaHello hello, MemberAdmission admission) =>
+    public MetaHelloResponse Respond(MetaHello hello, MemberAdmissionResult admission) =>
         new()
         {
             Header = HeaderTo(hello.Header.FromStoreId),
@@ -157,7 +157,7 @@ internal sealed class MetaAdmission(IReadOnlyList<MetaMember> members, MetaMembe
     }
 
     private static string? CheckNotRemoved(ulong memberId, MetaMemberTable? table) =>
-        table is not null && MemberTable.Find(table, memberId) is { Removed: true }
+        table is not null && MemberTableRules.Find(table, memberId) is { Removed: true }
             ? $"member {memberId} was removed from the group, and its id cannot be used again"
             : null;
 
@@ -165,7 +165,7 @@ internal sealed class MetaAdmission(IReadOnlyList<MetaMember> members, MetaMembe
     /// <see cref="Membership"/> with the first configuration. It must be durable before the group's region state is
     /// written.
     /// </returns>
-    public MetaMembership Found()
+    public MetaMembership Bootstrap()
     {
         Membership = new MetaMembership(Membership);
         Membership.First.Clear();
@@ -214,7 +214,7 @@ internal sealed class MetaAdmission(IReadOnlyList<MetaMember> members, MetaMembe
         {
             return $"member {header.FromStoreId} has a different directory than before "
                 + $"(token {Text(hello.Token)} instead of {Text(TokenOf(header.FromStoreId))}). "
-                + $"If its directory was lost, {MemberTable.Remedy(header.FromStoreId)}";
+                + $"If its directory was lost, {MemberTableRules.Remedy(header.FromStoreId)}";
         }
 
         return null;

@@ -9,7 +9,7 @@ internal static class PdMemberCandidacy
     /// Only a starting node fills a vacancy. Otherwise running nodes would undo every removal of a member.
     /// </param>
     /// <returns>The next step; null if the node has the member that it should have, or needs none.</returns>
-    public static JoinAction? Next(JoinSettings settings, LocalNode node, bool isStarting)
+    public static JoinAction? Next(JoinSettings settings, LocalNodeInfo node, bool isStarting)
     {
         var table = node.MemberList.Table;
         if (HasMember(node))
@@ -18,12 +18,12 @@ internal static class PdMemberCandidacy
         var wanted = settings.HasStore ? settings.WantedMembers : JoinSettings.MaxMembers;
         if (table.Members.LastOrDefault(m => !m.Removed && m.Address == settings.Self) is not { } assigned)
         {
-            var hasVacancy = MemberTable.FinalSize(table) < wanted;
+            var hasVacancy = MemberTableRules.FinalSize(table) < wanted;
             return hasVacancy && isStarting && node.Membership is null ? Join(lostId: 0) : null;
         }
 
         // If another directory has had the member, its votes are lost, so the node needs a new id.
-        return MemberTable.IsKnown(assigned) && assigned.Token != node.Membership?.Token
+        return MemberTableRules.IsKnown(assigned) && assigned.Token != node.Membership?.Token
             ? Join(assigned.Id)
             : new JoinAction.StartMember(assigned.Id, FirstMembers: []);
 
@@ -42,6 +42,6 @@ internal static class PdMemberCandidacy
     }
 
     /// <summary>Returns whether a member runs on the node, and has not been removed.</summary>
-    public static bool HasMember(LocalNode node) =>
-        node.MemberId != 0 && MemberTable.Find(node.MemberList.Table, node.MemberId) is not { Removed: true };
+    public static bool HasMember(LocalNodeInfo node) =>
+        node.MemberId != 0 && MemberTableRules.Find(node.MemberList.Table, node.MemberId) is not { Removed: true };
 }

@@ -5,10 +5,11 @@ namespace TiKvActors.Cluster.Membership;
 /// <summary>What another node has reported about itself.</summary>
 internal sealed record ProbedNode(string Address, ClusterIdentity Identity, JoinState State)
 {
-    public bool HasData => !IdentityCheck.IsBlank(Identity);
+    public bool HasData => !ClusterIdCheck.IsBlank(Identity);
 
     /// <summary>The members of its meta group, as far as it knows.</summary>
-    public IReadOnlyList<MetaMember> Members => State.MemberList?.Table is { } table ? MemberTable.Present(table) : [];
+    public IReadOnlyList<MetaMember> Members =>
+        State.MemberList?.Table is { } table ? MemberTableRules.Present(table) : [];
 }
 
 /// <summary>The recent responses of the nodes that a node probes.</summary>

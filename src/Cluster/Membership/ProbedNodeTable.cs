@@ -23,7 +23,7 @@ internal sealed class ProbedNodeTable(string self, TimeSpan lifetime)
     }
 
     /// <summary>Returns the nodes to probe, and forgets all others.</summary>
-    public IReadOnlyList<string> Choose(IReadOnlyList<string> listed, LocalNode node, TimeSpan now)
+    public IReadOnlyList<string> Choose(IReadOnlyList<string> listed, LocalNodeInfo node, TimeSpan now)
     {
         foreach (var (address, _) in _callers.Where(caller => now - caller.Value >= lifetime))
             _callers.Remove(address);

@@ -8,7 +8,7 @@ namespace TiKvActors.Coprocessor.Expressions;
 /// </summary>
 internal static class Arithmetic
 {
-    public static void AddTo(Functions table)
+    public static void AddTo(FunctionRegistry table)
     {
         AddIntegers(table);
         AddReals(table);
@@ -28,7 +28,7 @@ internal static class Arithmetic
     public static Int128 Clamp(Int128 value, bool isUnsigned) =>
         isUnsigned ? Int128.Clamp(value, 0, ulong.MaxValue) : Int128.Clamp(value, long.MinValue, long.MaxValue);
 
-    private static void AddIntegers(Functions table)
+    private static void AddIntegers(FunctionRegistry table)
     {
         table.Add("PlusInt", DatumKind.Int, (a, b) =>
             Checked(a.Integer + b.Integer, a.IsUnsigned || b.IsUnsigned, a, "+", b)
@@ -65,7 +65,7 @@ internal static class Arithmetic
         table.Add("RightShift", DatumKind.Int, (a, b) => (ulong)b.Bits < 64 ? a.Bits >>> (int)b.Bits : 0);
     }
 
-    private static void AddReals(Functions table)
+    private static void AddReals(FunctionRegistry table)
     {
         table.Add("PlusReal", DatumKind.Real, (a, b) => Finite(a.Real + b.Real, a, "+", b));
         table.Add("MinusReal", DatumKind.Real, (a, b) => Finite(a.Real - b.Real, a, "-", b));
@@ -79,7 +79,7 @@ internal static class Arithmetic
         table.Add("Sqrt", DatumKind.Real, a => a.Real < 0 ? Datum.Null : Math.Sqrt(a.Real));
     }
 
-    private static void AddDecimals(Functions table)
+    private static void AddDecimals(FunctionRegistry table)
     {
         table.Add("PlusDecimal", DatumKind.Decimal, (a, b) => a.Decimal.Add(b.Decimal));
         table.Add("MinusDecimal", DatumKind.Decimal, (a, b) => a.Decimal.Subtract(b.Decimal));

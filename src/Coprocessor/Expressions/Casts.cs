@@ -21,13 +21,13 @@ internal sealed class Casts(FunctionCall call)
 
     private bool ClampsNegative => _isInUnion && _to.IsUnsigned;
 
-    public static void AddTo(Functions table)
+    public static void AddTo(FunctionRegistry table)
     {
-        Add([.. Functions.Numbers, DatumKind.String, DatumKind.Json], DatumKind.Int, cast => cast.AsInteger);
-        Add(Functions.Kinds, DatumKind.Real, cast => cast.AsReal);
-        Add(Functions.Kinds, DatumKind.Decimal, cast => cast.AsDecimal);
-        Add(Functions.Kinds, DatumKind.String, cast => cast.AsString);
-        Add(Functions.Kinds, DatumKind.Json, cast => cast.JsonConverter());
+        Add([.. FunctionRegistry.Numbers, DatumKind.String, DatumKind.Json], DatumKind.Int, cast => cast.AsInteger);
+        Add(FunctionRegistry.Kinds, DatumKind.Real, cast => cast.AsReal);
+        Add(FunctionRegistry.Kinds, DatumKind.Decimal, cast => cast.AsDecimal);
+        Add(FunctionRegistry.Kinds, DatumKind.String, cast => cast.AsString);
+        Add(FunctionRegistry.Kinds, DatumKind.Json, cast => cast.JsonConverter());
         table.Add("CastVectorFloat32AsString", call => call.Map(DatumKind.Vector, new Casts(call).VectorAsString));
 
         void Add(DatumKind[] sources, DatumKind target, Func<Casts, Func<Datum, Datum>> converter)
@@ -127,7 +127,7 @@ internal sealed class Casts(FunctionCall call)
             _context.ReportTruncation("DOUBLE", text);
         var number = NumberText.ParseDecimal(prefix, out var problem);
         var rounded = Int128.CreateSaturating(number.Round(0).IntegerPart);
-        if (problem is SqlError.OutOfRange or SqlError.BadNumber)
+        if (problem is SqlErrorCode.OutOfRange or SqlErrorCode.BadNumber)
             rounded = prefix.StartsWith('-') ? Int128.MinValue : Int128.MaxValue;
         return ClampJson(rounded, isUnsigned: !text.StartsWith('-'), json);
     }
@@ -136,7 +136,7 @@ internal sealed class Casts(FunctionCall call)
     {
         var clamped = Arithmetic.Clamp(value, isUnsigned);
         if (clamped != value)
-            _context.ReportTruncation("BIGINT", JsonText.Format(original), SqlError.OutOfRange);
+            _context.ReportTruncation("BIGINT", JsonText.Format(original), SqlErrorCode.OutOfRange);
         return (long)clamped;
     }
 
@@ -146,7 +146,7 @@ internal sealed class Casts(FunctionCall call)
         var clamped = Arithmetic.Clamp(rounded, _to.IsUnsigned);
         // As a double, the largest signed integer is 2^63.
         if (clamped != rounded && rounded != -(Int128)long.MinValue)
-            _context.ReportTruncation(SqlError.OutOfRange, $"constant {value} overflows bigint");
+            _context.ReportTruncation(SqlErrorCode.OutOfRange, $"constant {value} overflows bigint");
         return rounded < 0 && !_context.IsInsert ? long.CreateSaturating(rounded) : (long)clamped;
     }
 
@@ -162,12 +162,12 @@ internal sealed class Casts(FunctionCall call)
             _context.ReportTruncation("INTEGER", text);
         if (isNegative && _to.IsUnsigned)
             _context.Warn(
-                SqlError.CastNegativeAsUnsigned,
+                SqlErrorCode.CastNegativeAsUnsigned,
                 "Cast to unsigned converted negative integer to it's positive complement"
             );
         if (value > long.MaxValue && !_to.IsUnsigned)
             _context.Warn(
-                SqlError.CastAsSignedOverflow,
+                SqlErrorCode.CastAsSignedOverflow,
                 "Cast to signed converted positive out-of-range integer to its negative complement"
             );
         return (long)value;
@@ -236,8 +236,8 @@ internal sealed class Casts(FunctionCall call)
         };
         var number = NumberText.ParseDecimal(text, out var problem);
         // Unlike for other strings, TiDB has another code if it has found a number.
-        if (problem == SqlError.TruncatedWrongValue && NumberText.PrefixOf(text).Length > 0)
-            _context.ReportTruncation(SqlError.DataTruncated, $"Data truncated in '{EvalContext.Quote(text)}'");
+        if (problem == SqlErrorCode.TruncatedWrongValue && NumberText.PrefixOf(text).Length > 0)
+            _context.ReportTruncation(SqlErrorCode.DataTruncated, $"Data truncated in '{EvalContext.Quote(text)}'");
         else if (problem is { } code)
             _context.ReportTruncation("DECIMAL", text, code);
         return number;
@@ -247,7 +247,7 @@ internal sealed class Casts(FunctionCall call)
     {
         var text = Utf8Text.TrimAscii(value.ToString());
         var number = NumberText.ParseDecimal(text, out var problem);
-        if (value.Kind == DatumKind.Real && problem == SqlError.OutOfRange)
+        if (value.Kind == DatumKind.Real && problem == SqlErrorCode.OutOfRange)
             _context.ReportOverflow("DECIMAL", text, target: "DECIMAL");
         else if (value.Kind == DatumKind.String && problem is { } code)
             _context.ReportTruncation("DECIMAL", text, code);
@@ -258,14 +258,14 @@ internal sealed class Casts(FunctionCall call)
     {
         if (_to.Length < _to.Scale)
             throw new SqlException(
-                SqlError.ScaleAbovePrecision,
+                SqlErrorCode.ScaleAbovePrecision,
                 "For float(M,D), double(M,D) or decimal(M,D), M must be >= D"
             );
         var rounded = number.Scale == _to.Scale ? number : number.Round(_to.Scale);
         if (rounded.IntegerDigits > _to.Length - _to.Scale)
         {
             _context.ReportTruncation(
-                SqlError.OutOfRange,
+                SqlErrorCode.OutOfRange,
                 $"DECIMAL value is out of range in '({_to.Length}, {_to.Scale})'"
             );
             return SqlDecimal.Limit(number.Sign, _to.Length - _to.Scale, _to.Scale);
@@ -273,7 +273,7 @@ internal sealed class Casts(FunctionCall call)
 
         // MySQL rounds silently. TiKV warns unless the result is zero.
         if (number.Scale > _to.Scale && rounded.Sign != 0 && rounded.CompareTo(number) != 0)
-            _context.Warn(SqlError.TruncatedWrongValue, $"Truncated incorrect DECIMAL value: '{number}'");
+            _context.Warn(SqlErrorCode.TruncatedWrongValue, $"Truncated incorrect DECIMAL value: '{number}'");
         return rounded;
     }
 
@@ -310,9 +310,9 @@ internal sealed class Casts(FunctionCall call)
             || _to.Code is not (ColumnType.Char or ColumnType.VarChar)
             || text.Span[end..].ContainsAnyExcept(" \t\n\r"u8)
         )
-            _context.ReportTruncation(SqlError.DataTooLong, $"Data Too Long, {sizes}");
+            _context.ReportTruncation(SqlErrorCode.DataTooLong, $"Data Too Long, {sizes}");
         else if (_to.Code == ColumnType.VarChar)
-            _context.Warn(SqlError.DataTruncated, $"Data truncated, {sizes}");
+            _context.Warn(SqlErrorCode.DataTruncated, $"Data truncated, {sizes}");
         return text[..end];
     }
 

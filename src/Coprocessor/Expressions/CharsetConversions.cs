@@ -16,7 +16,7 @@ internal static class CharsetConversions
     /// <summary>The characters of GBK by their codes.</summary>
     private static readonly Lazy<Dictionary<int, Rune>> _gbkCharacters = new(ListGbkCharacters);
 
-    public static void AddTo(Functions table)
+    public static void AddTo(FunctionRegistry table)
     {
         table.Add("ToBinary", ToBinary);
         table.Add("FromBinary", FromBinary);
@@ -57,8 +57,8 @@ internal static class CharsetConversions
             // SQL mode, so the store does what TiDB does in the default mode.
             var message = $"Cannot convert string '{Quote(bytes.Bytes)}' from binary to {charset}";
             if (call.Caller != ScalarFuncSig.CastStringAsString)
-                throw new SqlException(SqlError.CannotConvertString, message);
-            call.EvalContext.Warn(SqlError.CannotConvertString, message);
+                throw new SqlException(SqlErrorCode.CannotConvertString, message);
+            call.EvalContext.Warn(SqlErrorCode.CannotConvertString, message);
             return Datum.Null;
         });
     }
@@ -79,7 +79,7 @@ internal static class CharsetConversions
             var before = text;
             var code = Gbk.CodeOf(Utf8Text.Take(ref text))
                 ?? throw new SqlException(
-                    SqlError.InvalidCharacter,
+                    SqlErrorCode.InvalidCharacter,
                     $"Invalid gbk character string: '{Convert.ToHexString(before[..^text.Length])}'"
                 );
             output.WriteBigEndian(code, bytes: code > byte.MaxValue ? 2 : 1);

@@ -5,9 +5,9 @@ namespace TiKvActors.Coprocessor.Expressions;
 /// <summary>The comparison operators, <c>IN</c>, <c>IS NULL</c> and <c>FIELD</c>.</summary>
 internal static class Comparisons
 {
-    public static void AddTo(Functions table)
+    public static void AddTo(FunctionRegistry table)
     {
-        foreach (var kind in Functions.Kinds.Append(DatumKind.Vector))
+        foreach (var kind in FunctionRegistry.Kinds.Append(DatumKind.Vector))
         {
             var name = kind == DatumKind.Vector ? "VectorFloat32" : $"{kind}";
             table.Add($"LT{name}", call => Compare(call, kind, less: true));

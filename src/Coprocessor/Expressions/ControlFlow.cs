@@ -9,21 +9,21 @@ internal static class ControlFlow
 {
     private static readonly Json _jsonZero = Json.Of(JsonType.Integer, 0);
 
-    public static void AddTo(Functions table)
+    public static void AddTo(FunctionRegistry table)
     {
         table.Add("LogicalAnd", call => Connect(call, decisive: false));
         table.Add("LogicalOr", call => Connect(call, decisive: true));
         table.Add("LogicalXor", DatumKind.Int, (a, b) => a.Bits != 0 ^ b.Bits != 0);
-        foreach (var kind in Functions.Numbers.Append(DatumKind.Json))
+        foreach (var kind in FunctionRegistry.Numbers.Append(DatumKind.Json))
             table.Add($"UnaryNot{kind}", call => call.Map(kind, value => !IsTrue(value, call.EvalContext)));
-        foreach (var kind in Functions.Numbers)
+        foreach (var kind in FunctionRegistry.Numbers)
         {
             table.Add($"{kind}IsTrue", call => Is(true, call.Argument(0, kind), call.EvalContext));
             table.Add($"{kind}IsFalse", call => Is(false, call.Argument(0, kind), call.EvalContext));
             table.Add($"{kind}IsTrueWithNull", call => call.Map(kind, value => IsTrue(value, call.EvalContext)));
         }
 
-        foreach (var kind in Functions.Kinds)
+        foreach (var kind in FunctionRegistry.Kinds)
         {
             table.Add($"If{kind}", call => Case(call, kind));
             table.Add($"CaseWhen{kind}", call => Case(call, kind));

@@ -11,9 +11,9 @@ internal sealed class DateArithmetic(FunctionCall call, int sign)
 {
     private readonly EvalContext _context = call.EvalContext;
 
-    public static void AddTo(Functions table)
+    public static void AddTo(FunctionRegistry table)
     {
-        DatumKind[] plain = [DatumKind.String, .. Functions.Numbers];
+        DatumKind[] plain = [DatumKind.String, .. FunctionRegistry.Numbers];
         foreach (var (name, sign) in new[] { ("AddDate", 1), ("SubDate", -1) })
         {
             foreach (var interval in plain)
@@ -128,7 +128,7 @@ internal sealed class DateArithmetic(FunctionCall call, int sign)
 
     private Datum Overflow(string type)
     {
-        _context.ReportTruncation(SqlError.DatetimeOverflow, $"Datetime function: {type} field overflow");
+        _context.ReportTruncation(SqlErrorCode.DatetimeOverflow, $"Datetime function: {type} field overflow");
         return Datum.Null;
     }
 }

@@ -33,7 +33,7 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
                     ? throw UnsupportedRequestException.Malformed($"there is no column {index}")
                     : new(type, row => row[index].InZoneOf(context).WithSign(isUnsigned)) { IsColumn = true };
             case ExprType.ScalarFunc:
-                var compile = Functions.Find(expr.Sig);
+                var compile = FunctionRegistry.Find(expr.Sig);
                 Expression[] arguments = [.. expr.Children.Select(c => Compile(c, columns, context, expr.Sig))];
                 var evaluate = compile(new FunctionCall(type, arguments, context, expr.Val) { Caller = caller });
                 return new(type, type.Kind == DatumKind.Int ? row => evaluate(row).WithSign(isUnsigned) : evaluate);

@@ -5,7 +5,7 @@ namespace TiKvActors.Coprocessor.Expressions;
 /// <summary>The functions that look into JSON values.</summary>
 internal static class JsonFunctions
 {
-    public static void AddTo(Functions table)
+    public static void AddTo(FunctionRegistry table)
     {
         table.Add("JsonExtractSig", Extract);
         table.Add("JsonUnquoteSig", DatumKind.String, text => JsonText.Unquote(text.Memory));

@@ -11,7 +11,7 @@ internal static class MathFunctions
 {
     private const string Digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
-    public static void AddTo(Functions table)
+    public static void AddTo(FunctionRegistry table)
     {
         table.Add("Log1Arg", call => Logarithm(call, Math.Log));
         table.Add("Log2", call => Logarithm(call, Math.Log2));
@@ -50,7 +50,7 @@ internal static class MathFunctions
     // TiDB and MySQL warn. TiKV doesn't.
     private static Datum InvalidLogarithm(EvalContext context)
     {
-        context.Warn(SqlError.InvalidLogarithm, "Invalid argument for logarithm");
+        context.Warn(SqlErrorCode.InvalidLogarithm, "Invalid argument for logarithm");
         return Datum.Null;
     }
 

@@ -46,7 +46,7 @@ internal sealed class RegexpFunctions
         _arguments = [.. call.Arguments.Select((_, i) => call.Argument(i, _defaults[i].Kind))];
     }
 
-    public static void AddTo(Functions table)
+    public static void AddTo(FunctionRegistry table)
     {
         table.Add("RegexpLikeSig", call => new RegexpFunctions(call, groups: 0, strings: 2).Like);
         table.Add("RegexpSubstrSig", call => new RegexpFunctions(call, groups: 1, strings: 2, 1, 1).Substring);

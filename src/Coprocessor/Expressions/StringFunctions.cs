@@ -10,7 +10,7 @@ namespace TiKvActors.Coprocessor.Expressions;
 /// <summary>The string functions. Signatures that end in UTF8 count characters, the others count bytes.</summary>
 internal static class StringFunctions
 {
-    public static void AddTo(Functions table)
+    public static void AddTo(FunctionRegistry table)
     {
         table.Add("LikeSig", Like);
         table.Add("Length", DatumKind.String, s => s.Bytes.Length);
@@ -177,7 +177,7 @@ internal static class StringFunctions
         const int MaxSpaces = 16 << 20;
         if (count > MaxPacketBytes)
             context.ReportTruncation(
-                SqlError.PacketTooLarge,
+                SqlErrorCode.PacketTooLarge,
                 $"Result of space() was larger than max_allowed_packet ({MaxPacketBytes}) - truncated"
             );
         if (count > MaxSpaces)
@@ -197,7 +197,7 @@ internal static class StringFunctions
         if (compressed.Length > sizeof(uint))
             return BinaryPrimitives.ReadUInt32LittleEndian(compressed);
         if (!compressed.IsEmpty)
-            context.Warn(SqlError.CorruptCompressedData, "ZLIB: Input data corrupted");
+            context.Warn(SqlErrorCode.CorruptCompressedData, "ZLIB: Input data corrupted");
         return 0;
     }
 

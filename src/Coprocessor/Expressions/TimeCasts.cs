@@ -18,9 +18,9 @@ internal sealed class TimeCasts(FunctionCall call)
     private readonly SqlType _to = call.Type;
     private readonly EvalContext _context = call.EvalContext;
 
-    public static void AddTo(Functions table)
+    public static void AddTo(FunctionRegistry table)
     {
-        foreach (var source in Functions.Kinds)
+        foreach (var source in FunctionRegistry.Kinds)
         {
             table.Add($"Cast{source}AsTime", call => call.Map(source, new TimeCasts(call).AsTime));
             table.Add($"Cast{source}AsDuration", call => call.Map(source, new TimeCasts(call).AsDuration));
@@ -44,7 +44,7 @@ internal sealed class TimeCasts(FunctionCall call)
             : throw UnsupportedRequestException.Malformed("a JSON value has an impossible date");
 
     private static SqlException CannotRound(SqlTime time) =>
-        new(SqlError.TruncatedWrongValue, $"Incorrect time value: '{time}'");
+        new(SqlErrorCode.TruncatedWrongValue, $"Incorrect time value: '{time}'");
 
     private Datum AsTime(Datum value) =>
         value.Kind switch
@@ -140,7 +140,7 @@ internal sealed class TimeCasts(FunctionCall call)
         var time = number >= FirstDateTimeNumber ? TimeParser.Parse(number, _context) : null;
         if (time is { LacksMonthOrDay: false } valid)
             return valid.TimeOfDay;
-        _context.ReportTruncation(SqlError.OutOfRange, $"Duration value is out of range in '{number}'");
+        _context.ReportTruncation(SqlErrorCode.OutOfRange, $"Duration value is out of range in '{number}'");
         return Datum.Null;
     }
 

@@ -18,7 +18,7 @@ internal static class TimeFunctions
     /// <summary>From this number on, FROM_DAYS returns the zero date, and not NULL.</summary>
     private const int FirstDayOutOfRange = 3_652_500;
 
-    public static void AddTo(Functions table)
+    public static void AddTo(FunctionRegistry table)
     {
         table.Add("Year", DatumKind.Time, t => t.Time.Year);
         table.Add("Month", DatumKind.Time, t => t.Time.Month);

@@ -11,7 +11,7 @@ internal static class VectorFunctions
 {
     private delegate double Distance(ReadOnlySpan<float> a, ReadOnlySpan<float> b);
 
-    public static void AddTo(Functions table)
+    public static void AddTo(FunctionRegistry table)
     {
         table.Add("VecDimsSig", DatumKind.Vector, vector => ElementsOf(vector).Length);
         table.Add("VecAsTextSig", call => call.Map(DatumKind.Vector, vector => Format(vector, call.EvalContext)));
@@ -40,7 +40,7 @@ internal static class VectorFunctions
         var count = ElementsOf(vector).Length;
         if (type.Length >= 0 && count != type.Length)
             throw new SqlException(
-                SqlError.Unknown,
+                SqlErrorCode.Unknown,
                 $"vector has {count} dimensions, does not fit VECTOR({type.Length})"
             );
         return vector;
@@ -53,7 +53,7 @@ internal static class VectorFunctions
             var b = ElementsOf(right);
             if (a.Length != b.Length)
                 throw new SqlException(
-                    SqlError.Unknown,
+                    SqlErrorCode.Unknown,
                     $"vectors have different dimensions: {a.Length} and {b.Length}"
                 );
             call.EvalContext.Spend(a.Length);

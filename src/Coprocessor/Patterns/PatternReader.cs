@@ -15,7 +15,8 @@ internal sealed class PatternReader(string pattern, EvalContext context)
 
     public ReadOnlySpan<char> Rest => pattern.AsSpan(_position);
 
-    public static SqlException Invalid(string problem) => new(SqlError.Regexp, $"Got error '{problem}' from regexp");
+    public static SqlException Invalid(string problem) =>
+        new(SqlErrorCode.Regexp, $"Got error '{problem}' from regexp");
 
     public void Skip(int count) => _position += count;
 

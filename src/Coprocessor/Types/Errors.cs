@@ -1,7 +1,7 @@
 namespace TiKvActors.Coprocessor.Types;
 
 /// <summary>MySQL's numbers of errors and warnings.</summary>
-internal enum SqlError
+internal enum SqlErrorCode
 {
     Unknown = 1105,
     Regexp = 1139,
@@ -31,12 +31,12 @@ internal enum SqlError
 }
 
 /// <summary>An error in the evaluation of a statement, with its MySQL code.</summary>
-internal sealed class SqlException(SqlError code, string message) : Exception(message)
+internal sealed class SqlException(SqlErrorCode code, string message) : Exception(message)
 {
-    public SqlError Code => code;
+    public SqlErrorCode Code => code;
 
     public static SqlException OutOfRange(string type, string operation) =>
-        new(SqlError.OutOfRange, $"{type} value is out of range in '{operation}'");
+        new(SqlErrorCode.OutOfRange, $"{type} value is out of range in '{operation}'");
 }
 
 /// <summary>A request is malformed, or asks for something that isn't implemented exactly.</summary>

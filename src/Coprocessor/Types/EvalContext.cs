@@ -59,7 +59,7 @@ internal sealed class EvalContext(DAGRequest request)
     /// <summary>Truncates a value for a message.</summary>
     public static string Quote(string value) => value[..Math.Min(value.Length, QuotedChars)];
 
-    public void Warn(SqlError code, string message)
+    public void Warn(SqlErrorCode code, string message)
     {
         WarningCount++;
         if (WarningCount <= MaxWarnings)
@@ -69,14 +69,14 @@ internal sealed class EvalContext(DAGRequest request)
     /// <summary>
     /// Reports a value that was truncated or clamped. The statement ignores that, gets a warning, or fails.
     /// </summary>
-    public void ReportTruncation(SqlError code, string message)
+    public void ReportTruncation(SqlErrorCode code, string message)
     {
         if (!_flags.HasFlag(StatementFlags.IgnoreTruncation))
             WarnOrFail(StatementFlags.WarnOfTruncation, code, message);
     }
 
-    /// <inheritdoc cref="ReportTruncation(SqlError, string)"/>
-    public void ReportTruncation(string type, string value, SqlError code = SqlError.TruncatedWrongValue) =>
+    /// <inheritdoc cref="ReportTruncation(SqlErrorCode, string)"/>
+    public void ReportTruncation(string type, string value, SqlErrorCode code = SqlErrorCode.TruncatedWrongValue) =>
         ReportTruncation(code, $"Truncated incorrect {type} value: '{Quote(value)}'");
 
     /// <summary>Reports a number that a cast has clamped. As an error it has another code than as a warning.</summary>
@@ -91,14 +91,14 @@ internal sealed class EvalContext(DAGRequest request)
     /// <summary>Reports an invalid date or time as a truncation, and returns NULL.</summary>
     public Datum RejectTime(string value)
     {
-        ReportTruncation(SqlError.TruncatedWrongValue, $"Incorrect datetime value: '{Quote(value)}'");
+        ReportTruncation(SqlErrorCode.TruncatedWrongValue, $"Incorrect datetime value: '{Quote(value)}'");
         return Datum.Null;
     }
 
     /// <summary>Returns NULL with a warning, or fails the statement.</summary>
     public Datum DivideByZero()
     {
-        WarnOrFail(StatementFlags.WarnOfDivisionByZero, SqlError.DivisionByZero, "Division by 0");
+        WarnOrFail(StatementFlags.WarnOfDivisionByZero, SqlErrorCode.DivisionByZero, "Division by 0");
         return Datum.Null;
     }
 
@@ -123,7 +123,7 @@ internal sealed class EvalContext(DAGRequest request)
             );
     }
 
-    private void WarnOrFail(StatementFlags warns, SqlError code, string message)
+    private void WarnOrFail(StatementFlags warns, SqlErrorCode code, string message)
     {
         if (!_flags.HasFlag(warns))
             throw new SqlException(code, message);

@@ -136,7 +136,8 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
         return new Json(type, ByteReader.Slice(bytes, 0, length), level);
     }
 
-    public static SqlException TooDeep() => new(SqlError.JsonTooDeep, "The JSON document exceeds the maximum depth.");
+    public static SqlException TooDeep() =>
+        new(SqlErrorCode.JsonTooDeep, "The JSON document exceeds the maximum depth.");
 
     public static Json Of(bool value) => new(JsonType.Literal, new[] { (byte)(value ? 1 : 2) });
 
@@ -175,7 +176,7 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
                 key.Length <= ushort.MaxValue
                     ? (ushort)key.Length
                     : throw new SqlException(
-                        SqlError.JsonKeyTooLong,
+                        SqlErrorCode.JsonKeyTooLong,
                         "A key of a JSON object has more than 65535 bytes"
                     )
             );

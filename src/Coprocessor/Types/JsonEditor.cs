@@ -66,7 +66,10 @@ internal sealed class JsonEditor(EvalContext context)
     public Json Remove(Json document, JsonPath path)
     {
         if (path.Legs is not [.. var parents, var last])
-            throw new SqlException(SqlError.JsonPathIsRoot, "The path expression '$' is not allowed in this context.");
+            throw new SqlException(
+                SqlErrorCode.JsonPathIsRoot,
+                "The path expression '$' is not allowed in this context."
+            );
         return Change(document, parents, parent =>
         {
             var index = IndexOf(parent, last);

@@ -43,7 +43,7 @@ internal sealed partial class JsonPath
 
     public static SqlException WildcardIsNotAllowed() =>
         new(
-            SqlError.JsonPathHasWildcard,
+            SqlErrorCode.JsonPathHasWildcard,
             "In this situation, path expressions may not contain the * and ** tokens or an array range."
         );
 
@@ -62,7 +62,7 @@ internal sealed partial class JsonPath
 
     private static SqlException Invalid(int position) =>
         new(
-            SqlError.InvalidJsonPath,
+            SqlErrorCode.InvalidJsonPath,
             $"Invalid JSON path expression. The error is around character position {position}."
         );
 

@@ -57,7 +57,7 @@ internal static class JsonText
 
     public static string Format(Json json) => Append(new StringBuilder(), json).ToString();
 
-    private static SqlException Invalid() => new(SqlError.InvalidJsonText, "Invalid JSON text");
+    private static SqlException Invalid() => new(SqlErrorCode.InvalidJsonText, "Invalid JSON text");
 
     private static Json ReadValue(ref Utf8JsonReader reader, EvalContext context)
     {

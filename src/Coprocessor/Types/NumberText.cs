@@ -52,9 +52,9 @@ internal static partial class NumberText
     }
 
     /// <param name="problem">Null if the number is all of the text, and fits.</param>
-    public static SqlDecimal ParseDecimal(string text, out SqlError? problem)
+    public static SqlDecimal ParseDecimal(string text, out SqlErrorCode? problem)
     {
-        problem = SqlError.TruncatedWrongValue;
+        problem = SqlErrorCode.TruncatedWrongValue;
         if (DecimalPrefix().Match(text) is not { Success: true, Groups: var parts } match)
             return SqlDecimal.Zero;
         var integer = parts["integer"].Value;
@@ -65,7 +65,7 @@ internal static partial class NumberText
         {
             integer = integer[^SqlDecimal.MaxDigits..];
             fraction = "";
-            problem = SqlError.OutOfRange;
+            problem = SqlErrorCode.OutOfRange;
         }
         else if (fraction.Length > room)
             fraction = fraction[..room];
@@ -78,14 +78,14 @@ internal static partial class NumberText
         if (rest is ['e' or 'E', ..])
             exponent = ParseInteger(rest[1..].TrimStart(' ', '\t'), out isWhole);
         if (!isWhole)
-            problem = SqlError.TruncatedWrongValue;
+            problem = SqlErrorCode.TruncatedWrongValue;
         if (exponent > ulong.MaxValue || exponent < -(Int128)ulong.MaxValue)
         {
-            problem = SqlError.BadNumber;
+            problem = SqlErrorCode.BadNumber;
             return SqlDecimal.Zero;
         }
 
-        return exponent == 0 || problem == SqlError.OutOfRange
+        return exponent == 0 || problem == SqlErrorCode.OutOfRange
             ? SqlDecimal.Of(
                 sign * BigInteger.Parse(digits, CultureInfo.InvariantCulture),
                 fraction.Length,
@@ -118,7 +118,7 @@ internal static partial class NumberText
     }
 
     /// <param name="point">The number of digits before the point. It may lie outside the digits.</param>
-    private static SqlDecimal PlacePoint(int sign, string digits, int point, ref SqlError? problem)
+    private static SqlDecimal PlacePoint(int sign, string digits, int point, ref SqlErrorCode? problem)
     {
         point -= digits.Length - digits.TrimStart('0').Length;
         digits = digits.Trim('0');
@@ -126,7 +126,7 @@ internal static partial class NumberText
             return SqlDecimal.Zero;
         if (point > SqlDecimal.MaxDigits)
         {
-            problem = SqlError.OutOfRange;
+            problem = SqlErrorCode.OutOfRange;
             return SqlDecimal.Limit(sign, SqlDecimal.MaxDigits, 0);
         }
 
@@ -136,7 +136,7 @@ internal static partial class NumberText
             point + (SqlDecimal.MaxWords - SqlDecimal.WordsOf(Math.Max(point, 0))) * SqlDecimal.WordDigits
         );
         if (kept < digits.Length)
-            problem = SqlError.TruncatedWrongValue;
+            problem = SqlErrorCode.TruncatedWrongValue;
         if (kept <= 0)
             return SqlDecimal.Zero;
         var carry = kept < digits.Length && digits[kept] >= '5' ? 1 : 0;

@@ -16,14 +16,14 @@ internal sealed class SimpleCollation : Collation
             _weights[character] = (ushort)weightOf(character);
     }
 
-    public static SimpleCollation CreateGeneral() => new(GeneralWeights.Of) { IgnoresCase = true };
+    public static SimpleCollation CreateGeneral() => new(GeneralCiWeights.Of) { IgnoresCase = true };
 
     /// <summary>Creates <c>gbk_bin</c>. TiDB stores its text as UTF-8, but orders it by its bytes in GBK.</summary>
     public static SimpleCollation CreateGbkBin() => new(character => Gbk.CodeOf(character) ?? '?');
 
     public static SimpleCollation CreateGbkChinese()
     {
-        var table = WeightTable.Load("gbk_chinese_ci");
+        var table = CollationWeightTable.Load("gbk_chinese_ci");
         // Only TiDB takes these two as equal.
         table['\\'] = table['['];
         return new(character => (ushort)table[character]) { IgnoresCase = true };

@@ -227,7 +227,7 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
         if (words > MaxWords)
             throw SqlException.OutOfRange("DECIMAL", $"({this} + {other})");
         if (words + fractionWords > MaxWords)
-            throw new SqlException(SqlError.DataTruncated, $"Data truncated in '({this} + {other})'");
+            throw new SqlException(SqlErrorCode.DataTruncated, $"Data truncated in '({this} + {other})'");
         return new(sum, scale, displayScale, words * WordDigits);
     }
 }

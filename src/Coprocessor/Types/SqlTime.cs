@@ -140,7 +140,7 @@ internal readonly record struct SqlTime(ulong Bits) : IComparable<SqlTime>
 
     private DateTime ToDateTime(DateTimeKind kind) =>
         LacksMonthOrDay || Year is < 2 or > 9998
-            ? throw new SqlException(SqlError.TruncatedWrongValue, $"Incorrect time value: '{this}'")
+            ? throw new SqlException(SqlErrorCode.TruncatedWrongValue, $"Incorrect time value: '{this}'")
             : new DateTime(Year, Month, 1, 0, 0, 0, kind) + new TimeSpan(Day - 1, Hour, Minute, Second);
 
     private SqlTime Add(TimeSpan offset)

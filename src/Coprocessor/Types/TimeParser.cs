@@ -55,7 +55,7 @@ internal static partial class TimeParser
             return null;
         if (hasGarbage || isTruncated)
             context.Warn(
-                SqlError.TruncatedWrongValue,
+                SqlErrorCode.TruncatedWrongValue,
                 $"Truncated incorrect datetime value: '{EvalContext.Quote(text)}'"
             );
 

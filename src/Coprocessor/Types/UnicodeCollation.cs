@@ -16,7 +16,7 @@ internal sealed class UnicodeCollation : Collation
 
     private UnicodeCollation(string name, bool is0400)
     {
-        _table = WeightTable.Load(name);
+        _table = CollationWeightTable.Load(name);
         _is0400 = is0400;
         IgnoresCase = true;
     }
@@ -74,7 +74,7 @@ internal sealed class UnicodeCollation : Collation
         }
     }
 
-    /// <summary>Returns the weights of a character, packed as in <see cref="WeightTable"/>.</summary>
+    /// <summary>Returns the weights of a character, packed as in <see cref="CollationWeightTable"/>.</summary>
     private UInt128 WeightsOf(int character)
     {
         if (character < _table.Length)
@@ -84,7 +84,7 @@ internal sealed class UnicodeCollation : Collation
         // TiDB treats all characters beyond the table as unassigned. MySQL knows some of them.
         var first = UnassignedWeight + (character >> 15);
         var second = 0x8000 | (character & 0x7FFF);
-        return (uint)(second << WeightTable.WeightBits | first);
+        return (uint)(second << CollationWeightTable.WeightBits | first);
     }
 
     private ref struct WeightReader(UnicodeCollation collation, ReadOnlySpan<byte> text)
@@ -98,7 +98,7 @@ internal sealed class UnicodeCollation : Collation
             while (_pending == 0 && !_rest.IsEmpty)
                 _pending = collation.WeightsOf(collation.Take(ref _rest));
             var weight = (ushort)_pending;
-            _pending >>= WeightTable.WeightBits;
+            _pending >>= CollationWeightTable.WeightBits;
             return weight;
         }
     }

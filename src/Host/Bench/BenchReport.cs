@@ -15,7 +15,7 @@ internal static class BenchReport
         ("max", 1),
     ];
 
-    public static void Print(Output output, LoadResult result, ServerResourceUsage? cost)
+    public static void Print(Output output, WorkloadResult result, ServerResourceUsage? cost)
     {
         if (output.Json)
             PrintJson(output, result, cost);
@@ -23,7 +23,7 @@ internal static class BenchReport
             PrintText(output, result, cost);
     }
 
-    private static void PrintText(Output output, LoadResult result, ServerResourceUsage? cost)
+    private static void PrintText(Output output, WorkloadResult result, ServerResourceUsage? cost)
     {
         var options = result.Options;
         var measured = options.Duration.TotalSeconds;
@@ -81,7 +81,7 @@ internal static class BenchReport
         );
     }
 
-    private static string CpuPerOperation(LoadResult result, ServerResourceUsage cost)
+    private static string CpuPerOperation(WorkloadResult result, ServerResourceUsage cost)
     {
         var done = (double)result.Done * result.Options.Batch;
         var generator = result.Generator.Cpu.TotalMicroseconds / done;
@@ -90,7 +90,7 @@ internal static class BenchReport
             + Text($"one core does {1e6 / (generator + servers):N0} /s");
     }
 
-    private static void PrintJson(Output output, LoadResult result, ServerResourceUsage? cost) =>
+    private static void PrintJson(Output output, WorkloadResult result, ServerResourceUsage? cost) =>
         output.JsonObject(json =>
         {
             var options = result.Options;

@@ -25,7 +25,7 @@ internal sealed class LoadGenerator
 
     private readonly Stopwatch _watch = Stopwatch.StartNew();
     private readonly LoadOptions _options;
-    private readonly LoadResult _result;
+    private readonly WorkloadResult _result;
 
     /// <summary>Each kind as often as its percentage says.</summary>
     private readonly Kind[] _kinds;
@@ -34,7 +34,7 @@ internal sealed class LoadGenerator
     private LoadGenerator(LoadOptions options, IReadOnlyList<Kind> mix)
     {
         _options = options;
-        _result = new LoadResult(options, mix.Count > 1 ? mix.Select(k => k.Name) : []);
+        _result = new WorkloadResult(options, mix.Count > 1 ? mix.Select(k => k.Name) : []);
         _kinds = [.. mix.SelectMany(k => Enumerable.Repeat(k, k.Percent))];
     }
 
@@ -46,14 +46,14 @@ internal sealed class LoadGenerator
     public static Kind[] Only(Operation operation) => [new("", 100, operation)];
 
     /// <param name="progress">Called twice a second with the number of successful operations.</param>
-    public static Task<LoadResult> RunAsync(
+    public static Task<WorkloadResult> RunAsync(
         LoadOptions options,
         IReadOnlyList<Kind> mix,
         Action<long>? progress,
         CancellationToken cancellation
     ) => new LoadGenerator(options, mix).RunAsync(progress, cancellation);
 
-    private async Task<LoadResult> RunAsync(Action<long>? progress, CancellationToken cancellation)
+    private async Task<WorkloadResult> RunAsync(Action<long>? progress, CancellationToken cancellation)
     {
         var before = GeneratorResourceUsage.Read();
         var running = Task.WhenAll(

@@ -73,7 +73,7 @@ internal static class Tkv
         }
         catch (Exception e)
         {
-            var (exitCode, message) = Failures.Describe(e);
+            var (exitCode, message) = ExitCodeMapper.Describe(e);
             io.Error.Write($"tkv: {message}\n");
             return exitCode;
         }
@@ -103,12 +103,12 @@ internal static class Tkv
         root.AddGroup("Tools", BenchCommand.Create(), CompletionCommand.Create());
         root.AddGroup(
             "Work on the repository",
-            ScriptCommand.Create("test", "Run the tests"),
-            ScriptCommand.Create("sim", "Run the deterministic simulation"),
-            ScriptCommand.Create("stress", "Start a cluster, and check it under faults and load"),
-            ScriptCommand.Create("measure", "Run the benchmarks, such as the comparison with etcd"),
-            ScriptCommand.Create("docs", "Build the documentation as a web site"),
-            ScriptCommand.Create("pack", "Write the NuGet packages and the archives of the program")
+            PlaceholderCommands.Create("test", "Run the tests"),
+            PlaceholderCommands.Create("sim", "Run the deterministic simulation"),
+            PlaceholderCommands.Create("stress", "Start a cluster, and check it under faults and load"),
+            PlaceholderCommands.Create("measure", "Run the benchmarks, such as the comparison with etcd"),
+            PlaceholderCommands.Create("docs", "Build the documentation as a web site"),
+            PlaceholderCommands.Create("pack", "Write the NuGet packages and the archives of the program")
         );
         CommandHelp.AddTo(root);
         return root;

@@ -33,11 +33,11 @@ internal sealed class ManagementServer : IAsyncDisposable
         var rights = new ManagementRights(settings.AllowsChanges, settings.ReadsData, settings.WritesData)
         {
             IsAdmin = host.Access.IsAdmin,
-            UserOf = NodeAccess.UserOf,
+            UserOf = NodeAccessControl.UserOf,
             ChangesOption = "tikv.management.allow-changes = on",
             DataOption = "tikv.management.data",
         };
-        web.Run(new ManagementSite(host, rights, MetricsEndpoint.Create(web.Services)).HandleAsync);
+        web.Run(new ManagementHandler(host, rights, MetricsEndpoint.Create(web.Services)).HandleAsync);
         await web.StartAsync(settings.Host, settings.Port, "tikv.management.port");
         return new ManagementServer(web);
     }

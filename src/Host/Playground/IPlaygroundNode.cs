@@ -30,8 +30,8 @@ internal interface IPlaygroundNode
     Task<string> MissingAsync();
 
     /// <summary>Stops the store in an orderly way.</summary>
-    /// <param name="handsOver">
+    /// <param name="transfersLeaders">
     /// Whether the store first transfers its leaders to other stores. False if those stop as well.
     /// </param>
-    Task StopAsync(bool handsOver = true);
+    Task StopAsync(bool transfersLeaders = true);
 }

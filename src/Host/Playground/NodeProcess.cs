@@ -71,19 +71,20 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
         }
     }
 
-    public Task ClientsServedAsync() => AskAsync(NodeRunner.ClientsServed);
+    public Task ClientsServedAsync() => AskAsync(NodeProcessMain.ClientsServed);
 
-    public async Task<string> MissingAsync() => IsRunning ? await AskAsync(NodeRunner.Missing) : "it is not running";
+    public async Task<string> MissingAsync() =>
+        IsRunning ? await AskAsync(NodeProcessMain.Missing) : "it is not running";
 
     /// <summary>Stops the process in an orderly way. If it doesn't end in time, it is killed.</summary>
-    public async Task StopAsync(bool handsOver = true)
+    public async Task StopAsync(bool transfersLeaders = true)
     {
         if (_child is not { HasEnded: false } child)
             return;
         if (IsPaused)
             await ResumeAsync();
         child.IsEndExpected = true;
-        await child.WriteLineAsync(handsOver ? NodeRunner.Stop : NodeRunner.StopImmediately);
+        await child.WriteLineAsync(transfersLeaders ? NodeProcessMain.Stop : NodeProcessMain.StopImmediately);
         try
         {
             await child.Process.WaitForExitAsync().WaitAsync(_stopTimeout);
@@ -285,11 +286,11 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
         {
             if (line is null)
                 return;
-            if (line.StartsWith(NodeRunner.ResponsePrefix, StringComparison.Ordinal))
-                CompleteResponse(a => a.TrySetResult(line[NodeRunner.ResponsePrefix.Length..]));
-            else if (line.StartsWith(NodeRunner.Refusal, StringComparison.Ordinal))
+            if (line.StartsWith(NodeProcessMain.ResponsePrefix, StringComparison.Ordinal))
+                CompleteResponse(a => a.TrySetResult(line[NodeProcessMain.ResponsePrefix.Length..]));
+            else if (line.StartsWith(NodeProcessMain.Refusal, StringComparison.Ordinal))
                 CompleteResponse(a =>
-                    a.TrySetException(new CommandException(ExitCode.Failed, line[NodeRunner.Refusal.Length..]))
+                    a.TrySetException(new CommandException(ExitCode.Failed, line[NodeProcessMain.Refusal.Length..]))
                 );
             else
                 _messages($"node {_number}: {line}");

@@ -110,7 +110,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
     {
         if (_tidb is not null)
             await _tidb.DisposeAsync();
-        await Task.WhenAll(_nodes.Select(n => n.StopAsync(handsOver: false)));
+        await Task.WhenAll(_nodes.Select(n => n.StopAsync(transfersLeaders: false)));
         foreach (var node in _nodes.OfType<IDisposable>())
             node.Dispose();
         if (_links is not null)
@@ -169,11 +169,11 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
                 "a new cluster needs all of its stores to start",
             _ => null,
         };
-        var reasons = down.Select(s => (s.Number, Failures.Describe(s.Failure!).Message)).ToList();
+        var reasons = down.Select(s => (s.Number, ExitCodeMapper.Describe(s.Failure!).Message)).ToList();
         if (blocker is not null)
         {
             var error = string.Join('\n', reasons.Select(r => $"node {r.Number} cannot start: {r.Message}"));
-            throw new CommandException(Failures.Describe(down[0].Failure!).ExitCode, $"{error}\n{blocker}");
+            throw new CommandException(ExitCodeMapper.Describe(down[0].Failure!).ExitCode, $"{error}\n{blocker}");
         }
 
         foreach (var (number, reason) in reasons)
@@ -247,7 +247,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
             await client.Admin.Sites.SetAsync(plan, cancellation);
             var left = "";
             await WaitAsync(
-                SiteProgress.WaitAsync(client.Admin, plan, _startTimeout, now => left = now, cancellation),
+                SitePlanProgress.WaitAsync(client.Admin, plan, _startTimeout, now => left = now, cancellation),
                 () => Task.FromResult(left)
             );
         }

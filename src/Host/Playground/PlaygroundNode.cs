@@ -69,7 +69,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
                 [UserSettings.OriginsOf(sources), new StatusEndpointsSetup(MetricsEndpoint.Map)]
             );
         }
-        catch (Exception e) when (PortInUse.Describe(e, PlaygroundAddress.Host, Port) is { } problem)
+        catch (Exception e) when (PortInUseMessage.Describe(e, PlaygroundAddress.Host, Port) is { } problem)
         {
             throw new CommandException(ExitCode.Failed, problem);
         }
@@ -84,7 +84,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
         }
         catch
         {
-            await StopAsync(handsOver: false);
+            await StopAsync(transfersLeaders: false);
             throw;
         }
     }
@@ -94,7 +94,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
     public async Task<string> MissingAsync() =>
         _node is { } node ? (await node.CheckReadinessAsync()).Missing : "it is not running";
 
-    public async Task StopAsync(bool handsOver = true)
+    public async Task StopAsync(bool transfersLeaders = true)
     {
         if (_node is not { } node)
             return;
@@ -105,7 +105,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
         if (web is not null)
             await web.DisposeAsync();
         // A failure has already been reported.
-        await Task.WhenAny(node.StopAsync(handsOver));
+        await Task.WhenAny(node.StopAsync(transfersLeaders));
     }
 
     /// <summary>

@@ -96,7 +96,7 @@ internal sealed class PlaygroundPrompt(
         catch (Exception e)
         {
             // The other stores keep running.
-            output.Message($"tkv: {Failures.Describe(e).Message}");
+            output.Message($"tkv: {ExitCodeMapper.Describe(e).Message}");
             return;
         }
 

@@ -52,7 +52,7 @@ internal sealed class PlaygroundTls
         $"Commands need a certificate, and browsers tkv console. For the user {User}:\n"
         + $"  export TKV_CACERT='{_folder.CertificateFile(CertificateDirectory.Ca)}' "
         + $"TKV_CERT='{_folder.CertificateFile(User)}' TKV_KEY='{_folder.KeyFile(User)}'\nFor more users:\n"
-        + $"  {RepositoryScript.ProgramName} cert create user NAME --dir '{_path}'";
+        + $"  {LauncherScript.ProgramName} cert create user NAME --dir '{_path}'";
 
     private static string TomlText(string path) =>
         $"\"{Path.GetFullPath(path).Replace("\\", "\\\\").Replace("\"", "\\\"")}\"";

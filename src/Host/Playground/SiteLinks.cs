@@ -18,7 +18,7 @@ internal sealed class SiteLinks(SiteLayout sites, int portOffset) : IAsyncDispos
     private const int PortDistance = 10;
 
     private readonly SimulatedNetwork _network = new(sites);
-    private readonly List<StoreRelay> _relays = [];
+    private readonly List<StoreTcpProxy> _relays = [];
     private readonly Dictionary<string, NetworkPartition> _cuts = [];
 
     public IReadOnlyList<int> Ports { get; } =
@@ -31,9 +31,9 @@ internal sealed class SiteLinks(SiteLayout sites, int portOffset) : IAsyncDispos
         {
             try
             {
-                _relays.Add(new StoreRelay(_network, index + 1, port - PortDistance, FindSenderAsync, port));
+                _relays.Add(new StoreTcpProxy(_network, index + 1, port - PortDistance, FindSenderAsync, port));
             }
-            catch (SocketException e) when (PortInUse.Describe(e, PlaygroundAddress.Host, port) is { } problem)
+            catch (SocketException e) when (PortInUseMessage.Describe(e, PlaygroundAddress.Host, port) is { } problem)
             {
                 throw new CommandException(ExitCode.Failed, problem);
             }

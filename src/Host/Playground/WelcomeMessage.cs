@@ -39,7 +39,7 @@ internal static class WelcomeMessage
         rows.Add(("Data", options.DataDirectory is null ? $"{root} (removed at the end)" : root));
         var stores = running.Count == options.Stores ? $"{running.Count}" : $"{running.Count} of {options.Stores}";
         return string.Create(CultureInfo.InvariantCulture, $"ready in {startTime.TotalSeconds:0.0} s: {stores} ")
-            + $"{EnglishText.Plural(options.Stores, "store")}{(options.IsDemo ? " under a demo load" : "")}\n\n"
+            + $"{Plurals.Plural(options.Stores, "store")}{(options.IsDemo ? " under a demo load" : "")}\n\n"
             + string.Concat(rows.Select(row => $"  {row.Name, -8} {row.Text}\n"));
     }
 
@@ -51,16 +51,15 @@ internal static class WelcomeMessage
         if (options.IsDemo)
             commands =
                 "Watch regions split and spread: open the console, or run in a second terminal\n"
-                + $"  {RepositoryScript.ProgramName} ctl top{endpoint}\n";
+                + $"  {LauncherScript.ProgramName} ctl top{endpoint}\n";
         else if (options.TidbProgram is not null)
             commands = "Try it in a second terminal, with the mysql command above.\n";
         else if (Endpoints(options).Length > 0)
-            commands =
-                $"Try it in a second terminal:\n  {RepositoryScript.ProgramName} raw put hello world{endpoint}\n";
+            commands = $"Try it in a second terminal:\n  {LauncherScript.ProgramName} raw put hello world{endpoint}\n";
         if (options.Sites is { Names: [var site, ..] })
         {
             return "Look at the sites in a second terminal:\n"
-                + $"  {RepositoryScript.ProgramName} ctl site show --endpoint {Endpoints(options)}\n"
+                + $"  {LauncherScript.ProgramName} ctl site show --endpoint {Endpoints(options)}\n"
                 + $"Enter 'cut {site}' here to cut that site off, and 'heal {site}'; "
                 + $"or 'stop {site}' and 'start {site}'. Ctrl-C stops everything.";
         }
@@ -82,7 +81,7 @@ internal static class WelcomeMessage
         );
 
     private static string Describe(string site, SiteLayout sites) =>
-        $"{EnglishText.Plural(sites.NodesIn(site).Count, "node")} {string.Join(", ", sites.NodesIn(site))}"
+        $"{Plurals.Plural(sites.NodesIn(site).Count, "node")} {string.Join(", ", sites.NodesIn(site))}"
         + string.Concat(
             sites
                 .Names.Except([site])

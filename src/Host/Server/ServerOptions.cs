@@ -65,7 +65,7 @@ internal sealed record ServerOptions
     /// <summary>See <see cref="NodeOptions.Join"/>.</summary>
     public IReadOnlyList<string> Join { get; init; } = [];
 
-    /// <summary>The address of the <see cref="ProbeServer"/>; null for none.</summary>
+    /// <summary>The address of the <see cref="HealthProbeServer"/>; null for none.</summary>
     public (string Host, int Port)? Probes { get; init; }
 
     /// <summary>The longest time for which a node that is told to stop waits until that is safe.</summary>

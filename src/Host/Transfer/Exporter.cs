@@ -16,7 +16,7 @@ internal static class Exporter
 
     /// <param name="ask">Returns null for a key that no longer exists.</param>
     /// <returns>The pairs in their order, without those whose keys have expired or were deleted meanwhile.</returns>
-    public static async IAsyncEnumerable<TransferLine> WithTimesToLiveAsync(
+    public static async IAsyncEnumerable<KeyValueLine> WithTimesToLiveAsync(
         IAsyncEnumerable<Pair> pairs,
         Func<byte[], Task<RawTtl?>> ask,
         [EnumeratorCancellation] CancellationToken cancellation
@@ -37,11 +37,11 @@ internal static class Exporter
             if (await AnswerAsync() is { } line)
                 yield return line;
 
-        async ValueTask<TransferLine?> AnswerAsync()
+        async ValueTask<KeyValueLine?> AnswerAsync()
         {
             var (pair, response) = asked.Dequeue();
             bytes -= pair.Key.Length + pair.Value.Length;
-            return await response is { } ttl ? new TransferLine(pair.Key, pair.Value, ttl.Remaining) : null;
+            return await response is { } ttl ? new KeyValueLine(pair.Key, pair.Value, ttl.Remaining) : null;
         }
     }
 }

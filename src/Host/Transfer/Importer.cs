@@ -17,12 +17,12 @@ internal sealed class Importer(Importer.Put put, Action<long, long> progress, bo
     public const int BatchBytes = 512 * 1024;
     public const int BatchesInFlight = 8;
 
-    private readonly Queue<(Task Done, long LastLine, List<TransferLine> Lines)> _inFlight = new();
+    private readonly Queue<(Task Done, long LastLine, List<KeyValueLine> Lines)> _inFlight = new();
     private readonly HashSet<byte[]> _keysInFlight = new(KeyEquality.Instance);
-    private List<TransferLine> _batch = [];
+    private List<KeyValueLine> _batch = [];
     private int _batchBytes;
 
-    public delegate Task Put(IReadOnlyList<TransferLine> lines, CancellationToken cancellation);
+    public delegate Task Put(IReadOnlyList<KeyValueLine> lines, CancellationToken cancellation);
 
     /// <summary>The number of lines from the start of the file that are certainly stored.</summary>
     public long ImportedLines { get; private set; }
@@ -45,7 +45,7 @@ internal sealed class Importer(Importer.Put put, Action<long, long> progress, bo
                 if (line < firstLine)
                     ImportedLines = line;
                 else if (text.Length > 0)
-                    await AddAsync(TransferLine.Read(text, line, hex, allowsTtl), line, cancellation);
+                    await AddAsync(KeyValueLine.Read(text, line, hex, allowsTtl), line, cancellation);
                 if (_batch.Count >= BatchKeys || _batchBytes >= BatchBytes)
                     await SendAsync(line, cancellation);
             }
@@ -61,7 +61,7 @@ internal sealed class Importer(Importer.Put put, Action<long, long> progress, bo
         await DrainAsync(0);
     }
 
-    private async Task AddAsync(TransferLine parsed, long line, CancellationToken cancellation)
+    private async Task AddAsync(KeyValueLine parsed, long line, CancellationToken cancellation)
     {
         if (!_keysInFlight.Add(parsed.Key))
         {

@@ -11,7 +11,7 @@ namespace TiKvActors.Node.Access;
 /// actor also polls PD regularly. It never goes back to an older policy. If PD has lost its state, this actor restores
 /// the policy there.
 /// </summary>
-internal sealed class AccessPolicyUpdater(NodeAccess access) : UntypedActor, IWithTimers
+internal sealed class AccessPolicyUpdater(NodeAccessControl access) : UntypedActor, IWithTimers
 {
     public const string Name = "access";
 
@@ -35,7 +35,8 @@ internal sealed class AccessPolicyUpdater(NodeAccess access) : UntypedActor, IWi
 
     private AccessPolicy Known => access.Rules.Policy;
 
-    public static Props Props(NodeAccess access) => Akka.Actor.Props.Create(() => new AccessPolicyUpdater(access));
+    public static Props Props(NodeAccessControl access) =>
+        Akka.Actor.Props.Create(() => new AccessPolicyUpdater(access));
 
     protected override void PreStart()
     {

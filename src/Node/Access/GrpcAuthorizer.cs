@@ -9,7 +9,7 @@ namespace TiKvActors.Node.Access;
 /// <summary>
 /// Checks every gRPC call before its handler runs, and records those that change the cluster. Thread-safe.
 /// </summary>
-internal sealed class GrpcAuthorizer(NodeAccess access)
+internal sealed class GrpcAuthorizer(NodeAccessControl access)
 {
     private const string Done = "done";
     private const string Unknown = "its outcome is unknown";
@@ -65,7 +65,9 @@ internal sealed class GrpcAuthorizer(NodeAccess access)
         var caller = CallerIdentification.Of(call.GetHttpContext());
         await access.WaitForRulesAsync(caller).ConfigureAwait(false);
         var permit = access.Follow(caller, ActionOf(call.Method));
-        if (permit.Require(_ => new Permission(CallRules.Of(call.Method, request: null).AccessLevel)) is { } denial)
+        if (
+            permit.Require(_ => new Permission(RpcAccessRules.Of(call.Method, request: null).AccessLevel)) is { } denial
+        )
         {
             permit.Dispose();
             throw Denied(denial);
@@ -77,10 +79,10 @@ internal sealed class GrpcAuthorizer(NodeAccess access)
 
     public static RpcException Denied(string denial) => new(new Status(StatusCode.PermissionDenied, denial));
 
-    private CallRule Check(Caller caller, string method, object request)
+    private RpcAccessRule Check(Caller caller, string method, object request)
     {
         var rules = access.Rules;
-        var rule = CallRules.Of(method, request);
+        var rule = RpcAccessRules.Of(method, request);
         if (
             (
                 rules.Authorize(caller, new Permission(rule.AccessLevel))

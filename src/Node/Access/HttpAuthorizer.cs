@@ -5,7 +5,7 @@ using TiKvActors.Cluster.Access;
 namespace TiKvActors.Node.Access;
 
 /// <summary>Checks the requests for HTTP endpoints. Thread-safe.</summary>
-internal sealed class HttpAuthorizer(NodeAccess access)
+internal sealed class HttpAuthorizer(NodeAccessControl access)
 {
     private const int MaxRefusedActionLength = 200;
 
@@ -15,7 +15,7 @@ internal sealed class HttpAuthorizer(NodeAccess access)
     public async Task CheckAsync(HttpContext http, RequestDelegate next)
     {
         var caller = CallerIdentification.Of(http);
-        var level = EndpointRules.LevelOf(http.Request.Method, http.Request.Path.Value ?? "");
+        var level = HttpAccessRules.LevelOf(http.Request.Method, http.Request.Path.Value ?? "");
         try
         {
             if (level != AccessLevel.Anyone)
@@ -39,7 +39,7 @@ internal sealed class HttpAuthorizer(NodeAccess access)
     /// </summary>
     internal async Task RecordAsync(HttpContext http, RequestDelegate next)
     {
-        if (!EndpointRules.IsChange(http.Request.Method))
+        if (!HttpAccessRules.IsChange(http.Request.Method))
         {
             await next(http).ConfigureAwait(false);
             return;

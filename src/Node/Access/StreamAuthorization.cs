@@ -6,7 +6,7 @@ namespace TiKvActors.Node.Access;
 /// <summary>
 /// The grants on which an open stream relies. The stream ends when its caller loses one of them. Thread-safe.
 /// </summary>
-internal sealed class StreamAuthorization(NodeAccess access, Caller caller, string method) : IDisposable
+internal sealed class StreamAuthorization(NodeAccessControl access, Caller caller, string method) : IDisposable
 {
     private readonly HashSet<Permission> _permissions = [];
     private readonly CancellationTokenSource _revoked = new();
@@ -23,7 +23,7 @@ internal sealed class StreamAuthorization(NodeAccess access, Caller caller, stri
 
     /// <summary>Checks a further permission, and remembers it if the caller has it.</summary>
     /// <returns>The error for the caller; null if it has the grant.</returns>
-    public string? Require(Func<AccessRules, Permission> permissionOf)
+    public string? Require(Func<IndexedAccessPolicy, Permission> permissionOf)
     {
         // The lock keeps a change of the rules from being checked between the decision and its record.
         lock (_permissions)
@@ -37,7 +37,7 @@ internal sealed class StreamAuthorization(NodeAccess access, Caller caller, stri
         }
     }
 
-    /// <inheritdoc cref="NodeAccess.ThrottleAsync"/>
+    /// <inheritdoc cref="NodeAccessControl.ThrottleAsync"/>
     public ValueTask ThrottleAsync(object request, CancellationToken cancellation) =>
         access.ThrottleAsync(caller, request, cancellation);
 

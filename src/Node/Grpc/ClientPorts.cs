@@ -57,7 +57,7 @@ internal sealed class ClientPorts : IAsyncDisposable
     private readonly StoreCallLimits _rules;
     private readonly LargeMessageLimiter _largeBatches;
     private readonly LargeMessageLimiter _largeCalls;
-    private readonly NodeAccess _access;
+    private readonly NodeAccessControl _access;
 
     /// <summary>The client for chunks of backups and restores.</summary>
     private readonly Lazy<TikvClient> _client;
@@ -68,7 +68,7 @@ internal sealed class ClientPorts : IAsyncDisposable
     private ClientPorts(
         Func<ActorSystem> system,
         ClientPortSettings settings,
-        NodeAccess access,
+        NodeAccessControl access,
         Func<TikvClient> createClient
     )
     {
@@ -95,7 +95,7 @@ internal sealed class ClientPorts : IAsyncDisposable
     public ClientAddresses Advertised => _settings.Advertised;
 
     /// <summary>The direct path to the store for clients in this process; null on a node without a store.</summary>
-    internal LocalStore? LocalStore { get; private set; }
+    internal InProcessKvService? LocalStore { get; private set; }
 
     /// <param name="system">
     /// Returns the node's actor system, which runs <see cref="Tikv"/>. It may return another one at each call.
@@ -106,7 +106,7 @@ internal sealed class ClientPorts : IAsyncDisposable
     public static async Task<ClientPorts> StartAsync(
         Func<ActorSystem> system,
         ClientPortSettings settings,
-        NodeAccess access,
+        NodeAccessControl access,
         Func<TikvClient> createClient
     )
     {
@@ -140,7 +140,7 @@ internal sealed class ClientPorts : IAsyncDisposable
     /// <returns>host:port of each. Empty if PD did not respond in time.</returns>
     internal async Task<IReadOnlyList<string>> FindPdAsync(TimeSpan timeout, CancellationToken cancellation)
     {
-        var actors = new NodeActors(_system);
+        var actors = new ActorBridge(_system);
         // A certificate names the host that clients use, which may not be the one on which the port listens.
         string[] own = [];
         if (actors.Node.KeepsData)
@@ -172,7 +172,7 @@ internal sealed class ClientPorts : IAsyncDisposable
 
     private async Task OpenPortsAsync()
     {
-        var actors = new NodeActors(_system) { ClosedReason = ClosedReason };
+        var actors = new ActorBridge(_system) { ClosedReason = ClosedReason };
         var hasStore = actors.Node.Settings.StoreEnabled;
         var isServer = actors.Node.KeepsData;
         if (hasStore)
@@ -190,7 +190,13 @@ internal sealed class ClientPorts : IAsyncDisposable
                 )
                 .ConfigureAwait(false);
             StoreAddress = AddressOf(_store);
-            LocalStore = new LocalStore(actors, _rules, _access, Advertised.Store, _settings.Common.MaxReceiveBytes);
+            LocalStore = new InProcessKvService(
+                actors,
+                _rules,
+                _access,
+                Advertised.Store,
+                _settings.Common.MaxReceiveBytes
+            );
             _otherServers.Add(
                 await ListenAsync(
                         _settings.StatusPort,
@@ -224,7 +230,7 @@ internal sealed class ClientPorts : IAsyncDisposable
         Serving = ServeAsync(actors, hasStore, isServer);
     }
 
-    private GrpcService[] StoreServices(NodeActors actors, NodeAccess? access)
+    private GrpcService[] StoreServices(ActorBridge actors, NodeAccessControl? access)
     {
         var service = new KvService(actors, _rules, _largeBatches, access);
         return
@@ -242,15 +248,15 @@ internal sealed class ClientPorts : IAsyncDisposable
         ];
     }
 
-    private static GrpcService[] PdServices(NodeActors actors)
+    private static GrpcService[] PdServices(ActorBridge actors)
     {
         var members = new PdMembers(actors);
         var pd = new PdService(actors, members);
         var keyspaces = new KeyspaceService(actors);
         var storage = new MetaStorageService(members);
-        var etcd = new EtcdCalls(actors);
+        var etcd = new EtcdForwarder(actors);
         var cluster = new EtcdClusterService(members);
-        var kv = new EtcdKvService(etcd, new SafePointKey(actors));
+        var kv = new EtcdKvService(etcd, new EtcdSafePointHandler(actors));
         return
         [
             new(PD.Descriptor, binder => PD.BindService(binder, pd)),
@@ -270,12 +276,12 @@ internal sealed class ClientPorts : IAsyncDisposable
         ];
     }
 
-    private async Task ServeAsync(NodeActors actors, bool hasStore, bool isServer)
+    private async Task ServeAsync(ActorBridge actors, bool hasStore, bool isServer)
     {
         if (isServer)
         {
             // Calls of clients are still refused; the node's own calls are not.
-            var own = new NodeActors(_system);
+            var own = new ActorBridge(_system);
             var timeout = own.Node.Engines?.Ident is null ? _startTimeout : _knownStoreStartTimeout;
             await Task.WhenAny(PrepareAsync(own, hasStore), Task.Delay(timeout, _closing.Token)).ConfigureAwait(false);
         }
@@ -284,7 +290,7 @@ internal sealed class ClientPorts : IAsyncDisposable
     }
 
     /// <summary>Waits for PD, then warms up. If either fails, the node serves anyway.</summary>
-    private async Task PrepareAsync(NodeActors own, bool hasStore)
+    private async Task PrepareAsync(ActorBridge own, bool hasStore)
     {
         try
         {
@@ -305,7 +311,7 @@ internal sealed class ClientPorts : IAsyncDisposable
     /// <summary>Asks PD until it responds. By then PD has recorded where clients reach this node.</summary>
     private async Task RegisterAsync()
     {
-        var members = new PdMembers(new NodeActors(_system));
+        var members = new PdMembers(new ActorBridge(_system));
         try
         {
             while (!await members.AreServedAsync(_closing.Token).ConfigureAwait(false))
@@ -335,7 +341,7 @@ internal sealed class ClientPorts : IAsyncDisposable
         if (_store is null)
             return;
         // If the whole cluster stops, there are no new leaders to tell clients of.
-        if (Tikv.Get(_system()).HandsOver)
+        if (Tikv.Get(_system()).TransfersLeaders)
             await _redirections.EndAsync().ConfigureAwait(false);
         await _store.DisposeAsync().ConfigureAwait(false);
     }

@@ -56,7 +56,7 @@ internal sealed class GrpcServer : IAsyncDisposable
     {
         var builder = WebServer.NewBuilder(ConnectionKind.Client);
         builder
-            .Logging.AddProvider(new ErrorLog(report))
+            .Logging.AddProvider(new WebErrorLogger(report))
             .SetMinimumLevel(LogLevel.Error)
             // A health check that fails only says that the node doesn't serve yet: that is not an error.
             .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None);
@@ -69,7 +69,7 @@ internal sealed class GrpcServer : IAsyncDisposable
         web.Use(NameUnknownMethodAsync);
         if (settings.LargeCalls is { } turns)
             web.Use(new UnaryAdmission(services.Select(s => s.Descriptor), turns, settings.Access).ServeAsync);
-        web.Use(serve => context => MeteredBody.ServeAsync(context, serve, settings.ReceiveMemory));
+        web.Use(serve => context => MemoryLimitedBodyReader.ServeAsync(context, serve, settings.ReceiveMemory));
         web.Use(serve => context => ServeUntilSentAsync(context, serve));
         var guard = settings.Access is { } access ? new GrpcAuthorizer(access) : null;
         foreach (var service in services)
@@ -188,7 +188,7 @@ internal sealed class GrpcServer : IAsyncDisposable
 
     private static Action<ListenOptions> Cleartext(WebApplicationBuilder builder)
     {
-        var protocols = new CleartextProtocols();
+        var protocols = new CleartextHttpMultiplexer();
         builder.Services.AddSingleton<IConnectionListenerFactory>(protocols);
         builder.WebHost.ConfigureKestrel(kestrel =>
             kestrel.Listen(protocols.EndPoint, http1 => http1.Protocols = HttpProtocols.Http1)

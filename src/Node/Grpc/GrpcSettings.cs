@@ -27,7 +27,7 @@ internal sealed record GrpcSettings(string Host, int Port)
     internal CrossSiteGuard Browsers { get; init; } = new([]);
 
     /// <summary>The access control of the node; null for a port that only the node's own process can reach.</summary>
-    internal NodeAccess? Access { get; init; }
+    internal NodeAccessControl? Access { get; init; }
 
     /// <summary>Limits the large unary requests to regions; null for no limit.</summary>
     internal LargeMessageLimiter? LargeCalls { get; init; }

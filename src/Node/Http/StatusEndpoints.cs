@@ -13,7 +13,7 @@ internal static class StatusEndpoints
     private const string NoSetConfig =
         "SET CONFIG is not supported for stores: change the node's configuration, and restart it";
 
-    public static void Map(IEndpointRouteBuilder routes, NodeActors actors)
+    public static void Map(IEndpointRouteBuilder routes, ActorBridge actors)
     {
         routes.MapGet("/status", () => actors.Node.Health is null ? NotServing() : Results.Ok());
         routes.MapGet("/config", () =>
@@ -61,7 +61,7 @@ internal static class StatusEndpoints
     }
 
     /// <returns>Null while the store is closed or doesn't belong to a cluster yet.</returns>
-    private static APIVersion? ModeOf(NodeActors actors) => actors.Node.Engines?.Ident?.ApiVersion;
+    private static APIVersion? ModeOf(ActorBridge actors) => actors.Node.Engines?.Ident?.ApiVersion;
 
     private static IResult NotServing() =>
         Results.Text(

@@ -48,7 +48,7 @@ internal sealed class ActorSystemFactory(NodeConfig node)
                 _dropsPdRole = isFlexible && !IsLikelyMember(join, node.Hocon.GetString("tikv.data-directory"));
             else if (ChangesRole(restart))
                 _dropsPdRole = restart.Cause == RestartCause.BecomesStore;
-            var owner = new NodeOwnerSetup { ChangesPdRole = isFlexible, IsRestart = restart is not null };
+            var owner = new NodeRestartSetup { ChangesPdRole = isFlexible, IsRestart = restart is not null };
             var hocon = _dropsPdRole ? WithoutPdRoles(node.Hocon) : node.Hocon;
             return JsonLogger.CreateSystem(hocon, config => Create(config, [.. node.Setups, owner]));
         }
@@ -103,6 +103,6 @@ internal sealed class ActorSystemFactory(NodeConfig node)
         if (StoreEngines.PeekMetaMembership(directory) is not { } membership)
             return StoreEngines.PeekIdent(directory) is null && join.MayBootstrap;
         return MemberCache.Peek(directory) is not { } memberList
-            || MemberTable.Find(memberList.Table, membership.MemberId) is not { Removed: true };
+            || MemberTableRules.Find(memberList.Table, membership.MemberId) is not { Removed: true };
     }
 }

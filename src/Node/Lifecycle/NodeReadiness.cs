@@ -123,7 +123,7 @@ internal sealed class ReadinessCheck
         {
             CatchingUp =
                 replicaRepair.Pending > 0
-                    ? $"PD is still adding the missing replicas of {EnglishText.Count(replicaRepair.Pending, "region")}"
+                    ? $"PD is still adding the missing replicas of {Plurals.Count(replicaRepair.Pending, "region")}"
                     : catchingUp,
             Warnings =
             [
@@ -140,7 +140,7 @@ internal sealed class ReadinessCheck
         if (replicaRepair.Stuck == 0)
             yield break;
         var more = replicaRepair.Stuck > replicaRepair.Blockers.Count ? "; ..." : "";
-        yield return $"PD cannot add the missing replicas of {EnglishText.Count(replicaRepair.Stuck, "region")}, "
+        yield return $"PD cannot add the missing replicas of {Plurals.Count(replicaRepair.Stuck, "region")}, "
             + $"so stop no other node ({string.Join("; ", replicaRepair.Blockers)}{more})";
     }
 

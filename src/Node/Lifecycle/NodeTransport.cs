@@ -48,14 +48,19 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?
     public Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        DeliveryState delivery,
-        CallAttempt attempt
+        RequestSendState delivery,
+        AttemptCancellation attempt
     ) =>
         !_closed.IsCancellationRequested && ports()?.LocalStore is { } store && store.Address == address
             ? SendLocallyAsync(store, request, delivery, attempt)
             : _network.SendAsync(address, request, delivery, attempt);
 
-    public async Task<IMessage> AskAsync(string address, IMessage request, DeliveryState delivery, CallAttempt attempt)
+    public async Task<IMessage> AskAsync(
+        string address,
+        IMessage request,
+        RequestSendState delivery,
+        AttemptCancellation attempt
+    )
     {
         if (address != Placeholder)
             return await _network.AskAsync(address, request, delivery, attempt).ConfigureAwait(false);
@@ -79,10 +84,10 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?
     }
 
     private async Task<IRegionResponse> SendLocallyAsync(
-        LocalStore store,
+        InProcessKvService store,
         IRegionRequest request,
-        DeliveryState delivery,
-        CallAttempt attempt
+        RequestSendState delivery,
+        AttemptCancellation attempt
     )
     {
         if (!_pending.TryEnter())
@@ -119,7 +124,7 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?
     /// <summary>
     /// Returns the first of the PD ports that the node knows, or the one after the port that failed last.
     /// </summary>
-    private async Task<string> FindPdAsync(CallAttempt attempt)
+    private async Task<string> FindPdAsync(AttemptCancellation attempt)
     {
         var node = ports() ?? throw Unavailable("the node is still starting");
         List<string> all = [.. await node.FindPdAsync(attempt.Timeout, attempt.Token).ConfigureAwait(false)];

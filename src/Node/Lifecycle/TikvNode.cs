@@ -45,7 +45,7 @@ internal sealed class TikvNode : IAsyncDisposable
 
     private volatile ActorSystem _system;
     private volatile ClientPorts? _ports;
-    private bool _handsOver = true;
+    private bool _transfersLeaders = true;
 
     private TikvNode(ActorSystem system, NodeConfig config, ActorSystemFactory? factory, Func<Task>? restarted)
     {
@@ -54,7 +54,12 @@ internal sealed class TikvNode : IAsyncDisposable
         _factory = factory;
         _restarted = restarted;
         var directory = config.Hocon.GetString("tikv.data-directory", "");
-        Access = new NodeAccess(() => _system, directory, hasTls: Tls is not null, config.Ports.MaxGrantStaleness);
+        Access = new NodeAccessControl(
+            () => _system,
+            directory,
+            hasTls: Tls is not null,
+            config.Ports.MaxGrantStaleness
+        );
     }
 
     /// <summary>Raised before a failure restarts the actor system. Handlers may run on any thread.</summary>
@@ -67,7 +72,7 @@ internal sealed class TikvNode : IAsyncDisposable
     public ClientPorts? Ports => _ports;
 
     /// <summary>The access control of all ports.</summary>
-    public NodeAccess Access { get; }
+    public NodeAccessControl Access { get; }
 
     /// <summary>The certificates of all ports; null without TLS.</summary>
     public TlsSettings? Tls => _config.Ports.Common.Tls;
@@ -153,7 +158,7 @@ internal sealed class TikvNode : IAsyncDisposable
     private TikvExtension StartActors()
     {
         if (_config.Ports.Enabled)
-            NodeBackups.Get(_system).Client = new NodeBackupClient(CreateClient);
+            BackupClientExtension.Get(_system).Client = new NodeBackupClient(CreateClient);
         // An Akka extension starts at its first Get.
         var actors = Tikv.Get(_system);
 
@@ -251,7 +256,7 @@ internal sealed class TikvNode : IAsyncDisposable
         if (restart.IsCompletedSuccessfully && first != stop)
             return await restart.ConfigureAwait(false);
 
-        actors.HandsOver = _handsOver;
+        actors.TransfersLeaders = _transfersLeaders;
         // This runs the coordinated shutdown.
         await _system.Terminate().ConfigureAwait(false);
         if (first is Task<string> failure)
@@ -289,7 +294,9 @@ internal sealed class TikvNode : IAsyncDisposable
         try
         {
             // A new actor system can't listen until its host name resolves. Meanwhile the old one keeps serving.
-            await HostNameResolver.WaitAsync(_config.Hocon, _system.Log.HostNameUnresolved, _stop.Token).ConfigureAwait(false);
+            await HostNameResolver
+                .WaitAsync(_config.Hocon, _system.Log.HostNameUnresolved, _stop.Token)
+                .ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (_stop.IsCancellationRequested)
         {
@@ -346,11 +353,13 @@ internal sealed class TikvNode : IAsyncDisposable
     /// Stops the node through Akka's coordinated shutdown: transfers its leaders to other nodes, leaves the cluster,
     /// closes the ports, stops the actors, and closes RocksDB.
     /// </summary>
-    /// <param name="handsOver">False if the whole cluster stops. The node then doesn't transfer its leaders.</param>
+    /// <param name="transfersLeaders">
+    /// False if the whole cluster stops. The node then doesn't transfer its leaders.
+    /// </param>
     /// <returns><see cref="Ended"/>.</returns>
-    public Task StopAsync(bool handsOver = true)
+    public Task StopAsync(bool transfersLeaders = true)
     {
-        _handsOver = handsOver;
+        _transfersLeaders = transfersLeaders;
         _stop.Cancel();
         return Ended;
     }

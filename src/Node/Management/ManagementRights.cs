@@ -2,7 +2,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace TiKvActors.Node.Management;
 
-/// <summary>What the users of a <see cref="ManagementSite"/> may do.</summary>
+/// <summary>What the users of a <see cref="ManagementHandler"/> may do.</summary>
 internal sealed record ManagementRights(bool AllowsChanges, bool ReadsData, bool WritesData)
 {
     /// <summary>Returns whether the sender may see values and make changes, as far as those are allowed.</summary>

@@ -37,7 +37,7 @@ internal static class NodeConsole
                 WritesData = rights.WritesData,
                 ChangesOption = rights.ChangesOption,
                 DataOption = rights.DataOption,
-                Application = application is null ? null : () => ApplicationActors.ReadAsync(application),
+                Application = application is null ? null : () => ApplicationStateReader.ReadAsync(application),
             }
         ).HandleAsync;
 }

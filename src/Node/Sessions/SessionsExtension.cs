@@ -75,7 +75,7 @@ internal sealed class SessionsExtension : IExtension
 
     private async Task<Done> DrainAsync()
     {
-        if (!_tikv.HandsOver)
+        if (!_tikv.TransfersLeaders)
         {
             // The whole cluster stops, so no other node can take over the shards or acknowledge their handoff.
             _region?.Tell(PoisonPill.Instance, ActorRefs.NoSender);

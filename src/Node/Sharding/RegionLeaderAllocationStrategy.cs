@@ -34,9 +34,9 @@ internal sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSy
     /// <param name="Members">Returns the current members.</param>
     private sealed record Running(
         string Self,
-        Func<IReadOnlyList<ShardMember>> Members,
-        RegionLeaders Leaders,
-        ShardMoves Moves,
+        Func<IReadOnlyList<ClusterMemberInfo>> Members,
+        RegionLeaderLookup Leaders,
+        PendingShardMoves Moves,
         ILoggingAdapter Log
     );
 
@@ -59,14 +59,14 @@ internal sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSy
         ShardingExtension.Get(system).Register(typeName, this);
     }
 
-    internal void Start(ActorSystem system, string self, Func<IReadOnlyList<ShardMember>> members, ICanTell pd)
+    internal void Start(ActorSystem system, string self, Func<IReadOnlyList<ClusterMemberInfo>> members, ICanTell pd)
     {
         lock (_gate)
             _running = new Running(
                 self,
                 members,
-                new RegionLeaders(pd, _clock, _retryInterval),
-                new ShardMoves(_moveTimeout),
+                new RegionLeaderLookup(pd, _clock, _retryInterval),
+                new PendingShardMoves(_moveTimeout),
                 DynamicLevelLog.Of(system, typeof(RegionLeaderAllocationStrategy))
             );
     }
@@ -141,9 +141,9 @@ internal sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSy
         }
     }
 
-    private static IReadOnlyList<ShardMember> MembersOf(ClusterEvent.CurrentClusterState state) =>
+    private static IReadOnlyList<ClusterMemberInfo> MembersOf(ClusterEvent.CurrentClusterState state) =>
         [
-            .. state.Members.Select(m => new ShardMember(
+            .. state.Members.Select(m => new ClusterMemberInfo(
                 m.Address.HostAndPort(),
                 m.Status,
                 !state.Unreachable.Contains(m)

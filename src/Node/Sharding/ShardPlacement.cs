@@ -3,7 +3,7 @@ using Akka.Cluster;
 namespace TiKvActors.Node.Sharding;
 
 /// <param name="Address">host:port</param>
-internal readonly record struct ShardMember(string Address, MemberStatus Status, bool IsReachable)
+internal readonly record struct ClusterMemberInfo(string Address, MemberStatus Status, bool IsReachable)
 {
     public bool TakesShards => IsReachable && Status is MemberStatus.Up or MemberStatus.WeaklyUp;
 
@@ -20,7 +20,7 @@ internal static class ShardPlacement
     /// <summary>Returns the host on the given node, if the node accepts shards.</summary>
     public static ShardHost<T>? Find<T>(
         IReadOnlyCollection<ShardHost<T>> hosts,
-        IReadOnlyCollection<ShardMember> members,
+        IReadOnlyCollection<ClusterMemberInfo> members,
         string? address
     ) =>
         hosts
@@ -36,7 +36,7 @@ internal static class ShardPlacement
     /// <exception cref="InvalidOperationException">There are no hosts.</exception>
     public static ShardHost<T> Choose<T>(
         IReadOnlyCollection<ShardHost<T>> hosts,
-        IReadOnlyCollection<ShardMember> members,
+        IReadOnlyCollection<ClusterMemberInfo> members,
         string? leader
     ) =>
         Find(hosts, members, leader)
@@ -50,9 +50,9 @@ internal static class ShardPlacement
     /// Whether shards may move. They may not while a member joins, leaves or is unreachable, because leaders are about
     /// to change.
     /// </summary>
-    public static bool MayMove(IEnumerable<ShardMember> members) => members.All(m => m.IsSettled);
+    public static bool MayMove(IEnumerable<ClusterMemberInfo> members) => members.All(m => m.IsSettled);
 
-    private static bool TakesShards(IEnumerable<ShardMember> members, string address) =>
+    private static bool TakesShards(IEnumerable<ClusterMemberInfo> members, string address) =>
         members.Any(m => m.Address == address && m.TakesShards);
 }
 
@@ -60,7 +60,7 @@ internal static class ShardPlacement
 /// Tracks the shards for which a move to their leaders was requested. A request that can't be fulfilled in time is
 /// dropped, so that it has no effect on a later coordinator on this node.
 /// </summary>
-internal sealed class ShardMoves(TimeSpan timeout)
+internal sealed class PendingShardMoves(TimeSpan timeout)
 {
     private readonly Dictionary<string, TimeSpan> _deadlines = [];
     private TimeSpan? _allDeadline;

@@ -46,7 +46,7 @@ internal static class WebServer
     /// <exception cref="IOException">The files cannot be used.</exception>
     public static Action<ListenOptions> WithTls(
         TlsSettings settings,
-        NodeAccess? access,
+        NodeAccessControl? access,
         Action<string, Exception?> report
     )
     {

@@ -8,7 +8,8 @@ internal abstract record BackupDirective;
 /// <summary>
 /// Asks for one attempt to make or resume a backup. The node reports <see cref="BackupEnded"/> in any case.
 /// </summary>
-internal sealed record StartBackup(string Name, BackupScheduleSpec Spec, BackupSeries Series) : BackupDirective;
+internal sealed record StartBackup(string Name, BackupScheduleSpec Spec, ScheduledBackupSeries Series)
+    : BackupDirective;
 
 internal sealed record StopBackup(string Name) : BackupDirective;
 

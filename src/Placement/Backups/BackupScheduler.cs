@@ -207,10 +207,10 @@ internal sealed class BackupScheduler(
         Math.Min(CronSchedule.Never, CronSchedule.Next(cron, after - timeline.Lead) + timeline.Lead);
 
     /// <summary>Returns a series in which jumps of PD's clock don't count towards the age of backups.</summary>
-    private BackupSeries SeriesOf(BackupScheduleSpec spec, long wall)
+    private ScheduledBackupSeries SeriesOf(BackupScheduleSpec spec, long wall)
     {
         var keepMillis = timeline.Read().WithJumps(spec.KeepMillis, wall);
-        return new BackupSeries(cluster.Id, new BackupScheduleSpec(spec) { KeepMillis = keepMillis });
+        return new ScheduledBackupSeries(cluster.Id, new BackupScheduleSpec(spec) { KeepMillis = keepMillis });
     }
 
     /// <summary>Returns a copy for display, with wall-clock times instead of PD's times.</summary>
@@ -248,7 +248,7 @@ internal sealed class BackupScheduler(
         var start = schedule.History is [var last, ..] ? Math.Max(wall, ((last.StartedAt / 1000) + 1) * 1000) : wall;
         schedule.Current = new BackupRun
         {
-            Name = new BackupSeries(cluster.Id, schedule.Spec).NameAt(start),
+            Name = new ScheduledBackupSeries(cluster.Id, schedule.Spec).NameAt(start),
             StartedAt = start,
         };
         schedule.NextAt = NextTime(schedule.Spec.Cron, wall);

@@ -66,7 +66,7 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
             info.Id,
             Name,
             $"it has only {SizeOf(info) >> 20} MiB, and region {target!.Id} {SizeOf(target) >> 20} MiB",
-            OperatorLimit.Merge
+            ScheduleLimitKind.Merge
         )
         {
             MergeInto = target.Id,

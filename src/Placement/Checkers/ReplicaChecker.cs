@@ -125,7 +125,7 @@ internal sealed class ReplicaChecker(ClusterView view)
     }
 
     private static OperatorGoal Goal(Region region, string kind, string reason, IReadOnlyList<ulong> stores) =>
-        new(region.Id, kind, reason, OperatorLimit.Replica) { Stores = stores, IsRepair = true };
+        new(region.Id, kind, reason, ScheduleLimitKind.Replica) { Stores = stores, IsRepair = true };
 
     private OperatorGoal AddVoters(
         TrackedRegion info,

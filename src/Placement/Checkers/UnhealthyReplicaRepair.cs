@@ -77,7 +77,7 @@ internal sealed class UnhealthyReplicaRepair(ClusterView view)
             return "PD has yet to verify that the leader's copy can be read";
         if (view.Operators.Find(region.Id) is { Goal.IsRepair: true })
             return null;
-        if (view.Operators.Count(OperatorLimit.Replica) >= Math.Min(MaxRepairs, view.Config.ReplicaScheduleLimit))
+        if (view.Operators.Count(ScheduleLimitKind.Replica) >= Math.Min(MaxRepairs, view.Config.ReplicaScheduleLimit))
             return "other repairs have priority";
         return view.CheckStoreLimit(storeId, info.BalancedSize) is { Length: > 0 } throttled ? throttled : null;
     }

@@ -6,7 +6,7 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Operators;
 
 /// <summary>The leaders that schedulers have assigned to, or keep away from, certain stores.</summary>
-internal sealed class LeaderRules
+internal sealed class LeaderConstraints
 {
     /// <summary>The stores that must not lead regions, with the reason.</summary>
     public Dictionary<ulong, string> Evicted { get; } = [];
@@ -32,7 +32,7 @@ internal sealed class ClusterView(
     PlacementRules placement,
     RequiredSplitKeys boundaries,
     ReplicaHealth health,
-    LeaderRules rules,
+    LeaderConstraints rules,
     HashSet<string> wellPlaced,
     TimeSpan now,
     OperatorInfluence? expected = null
@@ -64,7 +64,7 @@ internal sealed class ClusterView(
 
     public SchedulingConfig Config => config;
 
-    public LeaderRules Rules => rules;
+    public LeaderConstraints Rules => rules;
 
     /// <summary>
     /// The ranges in which no region may move. Null for evictions and for operators that a user adds.
@@ -124,7 +124,7 @@ internal sealed class ClusterView(
     public double ExpectedWrites(ulong storeId)
     {
         var writes = regions.On(storeId).Writes;
-        if (operators.Count(OperatorLimit.Region) == 0 || MeanRegionScore == 0 || ShareOf(storeId) == 0)
+        if (operators.Count(ScheduleLimitKind.Region) == 0 || MeanRegionScore == 0 || ShareOf(storeId) == 0)
             return writes;
         _meanQuietWrites ??= Mean(id => regions.On(id).QuietWrites);
         var missingPart = 1 - (RegionScore(storeId) / MeanRegionScore);

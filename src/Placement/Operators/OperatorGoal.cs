@@ -3,7 +3,7 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Operators;
 
 /// <summary>The setting that limits how many operators run concurrently.</summary>
-internal enum OperatorLimit
+internal enum ScheduleLimitKind
 {
     /// <summary>An administrator's operators have no limit.</summary>
     None,
@@ -19,7 +19,7 @@ internal enum OperatorLimit
 /// configuration, so neither a lost step nor a new PD leaves anything half done.
 /// </summary>
 /// <param name="Kind">The name of the scheduler or checker that set this target, or admin.</param>
-internal sealed record OperatorGoal(ulong RegionId, string Kind, string Reason, OperatorLimit Limit)
+internal sealed record OperatorGoal(ulong RegionId, string Kind, string Reason, ScheduleLimitKind Limit)
 {
     public const string Admin = "admin";
 

@@ -74,7 +74,7 @@ internal sealed class OperatorTable
     private readonly Dictionary<ulong, RegionOperator> _running = [];
     private readonly HashSet<RegionOperator> _merges = [];
     private readonly Queue<RegionOperator> _ended = [];
-    private readonly Dictionary<OperatorLimit, int> _counts = [];
+    private readonly Dictionary<ScheduleLimitKind, int> _counts = [];
     private int _notTaken;
 
     public IReadOnlyCollection<RegionOperator> Running => _running.Values;
@@ -89,7 +89,7 @@ internal sealed class OperatorTable
 
     public RegionOperator? Find(ulong regionId) => _running.GetValueOrDefault(regionId);
 
-    public int Count(OperatorLimit limit) => _counts.GetValueOrDefault(limit);
+    public int Count(ScheduleLimitKind limit) => _counts.GetValueOrDefault(limit);
 
     public RegionOperator Begin(OperatorGoal goal, TimeSpan now)
     {

@@ -16,7 +16,7 @@ internal sealed class PdStateRecovery(
     PdIncarnations incarnations,
     IdAllocator ids,
     StoreTable stores,
-    ReplicaCount replicas
+    MaxReplicasSetting replicas
 )
 {
     /// <summary>Far more ids than the lost members can have issued without the survivor.</summary>

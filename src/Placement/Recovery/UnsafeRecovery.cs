@@ -21,7 +21,7 @@ internal sealed class UnsafeRecovery(
     IdAllocator ids,
     StoreTable stores,
     RegionTable regions,
-    ReplicaCount replicas
+    MaxReplicasSetting replicas
 )
 {
     /// <summary>The maximum number of regions, and of lost ranges, in the response to the caller.</summary>
@@ -146,7 +146,7 @@ internal sealed class UnsafeRecovery(
         // The caller has to wait for these stores: they can accept no replicas of the new regions until they have
         // destroyed the old peers.
         response.WaitsForStoreIds.AddRange(givenUp.Select(l => l.StoreId).Distinct());
-        var calls = new List<StoreCall>();
+        var calls = new List<MessageToStore>();
         foreach (var store in survivors)
         {
             if (_reports.Ask(store.Id, now) is not (not 0 and var number))
@@ -175,7 +175,7 @@ internal sealed class UnsafeRecovery(
                 );
             }
 
-            calls.Add(new StoreCall(store.Address, message));
+            calls.Add(new MessageToStore(store.Address, message));
         }
 
         call.StoreCalls = calls;

@@ -118,7 +118,10 @@ internal sealed class RegionExplainer(
                 : BalanceRegion.CheckCanMove(view, info, source, target);
             if (blocker.Length > 0)
                 return blocker;
-            if (HotRegions.CheckTargetLoad(view, info, source, target, areReads: movesLeader) is { Length: > 0 } busy)
+            if (
+                HotRegionScheduler.CheckTargetLoad(view, info, source, target, areReads: movesLeader) is
+                { Length: > 0 } busy
+            )
                 return busy;
             var isWorthIt = movesLeader
                 ? BalanceLeader.IsWorthIt(view, source, target)

@@ -72,7 +72,7 @@ internal sealed class RegionInspector(
     public void Check(CheckRegionsRequest request, PdCall<CheckRegionsResponse> call)
     {
         var counts = new SortedDictionary<RegionProblem, RegionProblemCount>();
-        var voterSets = request.WithVoterSets ? new VoterSets() : null;
+        var voterSets = request.WithVoterSets ? new VoterSetCounts() : null;
         VisitInSlices(call, ByteString.Empty, ByteString.Empty, Visit, Complete, call.Now);
 
         bool Visit(TrackedRegion info, TimeSpan now)

@@ -21,7 +21,7 @@ internal abstract class PdCall(ResponseHeader header, TimeSpan now, long wall)
     public string? StoreToProbe { get; set; }
 
     /// <inheritdoc cref="PdDecision.Calls"/>
-    public IReadOnlyList<StoreCall> StoreCalls { get; set; } = [];
+    public IReadOnlyList<MessageToStore> StoreCalls { get; set; } = [];
 
     /// <summary>
     /// The rest of a long handler. PD processes other commands first, and then calls it with the new time.

@@ -3,7 +3,7 @@ using Google.Protobuf;
 namespace TiKvActors.Placement.Requests;
 
 /// <param name="Address">The host:port of the store.</param>
-internal sealed record StoreCall(string Address, IMessage Message);
+internal sealed record MessageToStore(string Address, IMessage Message);
 
 /// <summary>The result of a command: the events to persist, and the response to send once they are durable.</summary>
 internal readonly record struct PdDecision(IMessage Response, IReadOnlyList<IMessage> Events)
@@ -18,7 +18,7 @@ internal readonly record struct PdDecision(IMessage Response, IReadOnlyList<IMes
     public Func<TimeSpan, PdDecision>? Continuation { get; init; }
 
     /// <summary>The messages that PD sends to stores once the events are durable.</summary>
-    public IReadOnlyList<StoreCall> Calls { get; init; } = [];
+    public IReadOnlyList<MessageToStore> Calls { get; init; } = [];
 
     /// <summary>
     /// Whether the events only record what leaders have reported. PD may apply them and respond before they are

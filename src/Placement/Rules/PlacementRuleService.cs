@@ -13,7 +13,7 @@ namespace TiKvActors.Placement.Rules;
 internal sealed class PlacementRuleService(
     PlacementRules placement,
     StoreTable stores,
-    ReplicaCount replicas,
+    MaxReplicasSetting replicas,
     RuntimeSettings settings
 )
 {
@@ -41,7 +41,7 @@ internal sealed class PlacementRuleService(
 
     /// <summary>Returns for example <c>5 voters on stores with disk=ssd</c>.</summary>
     public string Describe(PlacementRule rule) =>
-        EnglishText.Count(CountOf(rule), rule.RoleName)
+        Plurals.Count(CountOf(rule), rule.RoleName)
         + (rule.Constraints.Count == 0 ? "" : $" on stores with {RuleFit.Describe(rule)}")
         + (rule.IsolationLevel.Length == 0 ? "" : $", each in another {rule.IsolationLevel}");
 

@@ -36,7 +36,7 @@ internal sealed class PlacementRules
                 .Values.OrderBy(r => _groups.GetValueOrDefault(r.Group)?.Index ?? 0)
                 .ThenBy(r => r.Group, StringComparer.Ordinal)
                 .ThenBy(r => r.Index)
-                .ThenBy(r => r.StartKey, ByteStringOrder.Instance)
+                .ThenBy(r => r.StartKey, ByteStringComparer.Instance)
                 .ThenByDescending(r => r.EndKey, _endOrder)
                 .ThenBy(r => !r.Override)
                 .ThenBy(r => r.Id, StringComparer.Ordinal),
@@ -63,7 +63,7 @@ internal sealed class PlacementRules
                 .Values.SelectMany(r => new[] { r.StartKey, r.EndKey })
                 .Append(ByteString.Empty)
                 .Distinct()
-                .Order(ByteStringOrder.Instance),
+                .Order(ByteStringComparer.Instance),
         ];
 
     /// <summary>Returns the rule with the same group and id; null if none.</summary>
@@ -157,7 +157,7 @@ internal sealed class PlacementRules
 
     private int LastBoundUpTo(ByteString key)
     {
-        var at = Array.BinarySearch(Bounds, key, ByteStringOrder.Instance);
+        var at = Array.BinarySearch(Bounds, key, ByteStringComparer.Instance);
         return at >= 0 ? at : ~at - 1;
     }
 

@@ -30,7 +30,7 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
 
     /// <summary>A string such as "placement rules a, b".</summary>
     public string Names =>
-        $"placement {EnglishText.Plural(rules.Length, "rule")} {string.Join(", ", rules.Select(r => r.Name))}";
+        $"placement {Plurals.Plural(rules.Length, "rule")} {string.Join(", ", rules.Select(r => r.Name))}";
 
     public bool HasConstraints => Array.Exists(rules, r => r.Constraints.Count > 0);
 

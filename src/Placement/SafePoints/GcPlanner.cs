@@ -10,9 +10,9 @@ namespace TiKvActors.Placement.SafePoints;
 /// point is 0 if there is nothing to do. Otherwise all locks older than it have to be resolved before the GC safe point
 /// may follow.
 /// </summary>
-internal sealed class BeginGc
+internal sealed class StartGcIfDue
 {
-    public static readonly BeginGc Instance = new();
+    public static readonly StartGcIfDue Instance = new();
 }
 
 /// <param name="Problem">Why the last run failed; empty if it succeeded.</param>

@@ -18,7 +18,7 @@ internal sealed class BalanceLeader : IScheduler
     /// <summary>The number of stores that are tried in one run, at each end of the order.</summary>
     private const int MaxStores = 16;
 
-    public OperatorLimit Limit => OperatorLimit.Leader;
+    public ScheduleLimitKind Limit => ScheduleLimitKind.Leader;
 
     public SchedulerProposal Next(ClusterView view, Random random)
     {
@@ -79,7 +79,7 @@ internal sealed class BalanceLeader : IScheduler
         view.Rules.Granted.Contains(source)
         || view.Rules.Granted.Contains(target)
         || !IsWorthIt(view, source, target)
-        || HotRegions.CheckTargetLoad(view, info, source, target, areReads: true).Length > 0
+        || HotRegionScheduler.CheckTargetLoad(view, info, source, target, areReads: true).Length > 0
             ? null
             : this.TransferGoal(
                 Name,

@@ -15,7 +15,7 @@ internal sealed class BalanceRegion : IScheduler
     /// <summary>The tolerance, as a fraction of the mean score.</summary>
     private const double Tolerance = 0.02;
 
-    public OperatorLimit Limit => OperatorLimit.Region;
+    public ScheduleLimitKind Limit => ScheduleLimitKind.Region;
 
     public SchedulerProposal Next(ClusterView view, Random random)
     {
@@ -46,7 +46,7 @@ internal sealed class BalanceRegion : IScheduler
                     .Select(s => s.Id)
                     .FirstOrDefault(id =>
                         CheckCanMove(view, info, source, id).Length == 0
-                        && HotRegions.CheckTargetLoad(view, info, source, id, areReads: false).Length == 0
+                        && HotRegionScheduler.CheckTargetLoad(view, info, source, id, areReads: false).Length == 0
                     );
                 if (target == 0 || !IsWorthIt(view, info, source, target, tolerance))
                     continue;
@@ -86,7 +86,10 @@ internal sealed class BalanceRegion : IScheduler
                     return $"Region {info.Id}: {stays}";
                 if (CheckCanMove(view, info, source, target) is { Length: > 0 } reason)
                     return $"Store {target} cannot take region {info.Id}: {reason}";
-                if (HotRegions.CheckTargetLoad(view, info, source, target, areReads: false) is { Length: > 0 } busy)
+                if (
+                    HotRegionScheduler.CheckTargetLoad(view, info, source, target, areReads: false) is
+                    { Length: > 0 } busy
+                )
                     return $"Store {target} cannot take region {info.Id}: {busy}";
                 return null;
             })

@@ -9,7 +9,7 @@ namespace TiKvActors.Placement.Schedulers;
 /// </summary>
 internal interface IScheduler
 {
-    OperatorLimit Limit { get; }
+    ScheduleLimitKind Limit { get; }
 
     SchedulerProposal Next(ClusterView view, Random random);
 }

@@ -10,12 +10,12 @@ internal sealed class EvictLeader(string kind, Func<ClusterView, ulong?> choose)
 {
     public const string Name = "evict-leader";
 
-    public OperatorLimit Limit => OperatorLimit.Leader;
+    public ScheduleLimitKind Limit => ScheduleLimitKind.Leader;
 
     public SchedulerProposal Next(ClusterView view, Random random)
     {
         if (choose(view) is not { } storeId)
-            return SchedulerProposal.Nothing(SlowStores.NoEvictionReason(view.Stores, view.Now));
+            return SchedulerProposal.Nothing(SlowStoreDetector.NoEvictionReason(view.Stores, view.Now));
         var leaders = view.Regions.On(storeId).Leaders;
         // All regions are looked at, so that those that must stay don't hide the last ones that can move.
         foreach (var info in view.PickLeaders(leaders, random, leaders.Count))
@@ -41,7 +41,7 @@ internal sealed class GrantLeader(ulong storeId) : IScheduler
 {
     public const string Name = "grant-leader";
 
-    public OperatorLimit Limit => OperatorLimit.Leader;
+    public ScheduleLimitKind Limit => ScheduleLimitKind.Leader;
 
     public SchedulerProposal Next(ClusterView view, Random random)
     {
@@ -64,7 +64,7 @@ internal sealed class ShuffleLeader : IScheduler
 {
     public const string Name = "shuffle-leader";
 
-    public OperatorLimit Limit => OperatorLimit.Leader;
+    public ScheduleLimitKind Limit => ScheduleLimitKind.Leader;
 
     public SchedulerProposal Next(ClusterView view, Random random)
     {
@@ -91,7 +91,7 @@ internal sealed class ShuffleRegion : IScheduler
 {
     public const string Name = "shuffle-region";
 
-    public OperatorLimit Limit => OperatorLimit.Region;
+    public ScheduleLimitKind Limit => ScheduleLimitKind.Region;
 
     public SchedulerProposal Next(ClusterView view, Random random)
     {

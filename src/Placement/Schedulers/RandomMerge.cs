@@ -12,7 +12,7 @@ internal sealed class RandomMerge : IScheduler
 {
     public const string Name = "random-merge";
 
-    public OperatorLimit Limit => OperatorLimit.Merge;
+    public ScheduleLimitKind Limit => ScheduleLimitKind.Merge;
 
     public SchedulerProposal Next(ClusterView view, Random random)
     {

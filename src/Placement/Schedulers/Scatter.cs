@@ -17,7 +17,7 @@ internal sealed class Scatterer
     private readonly Dictionary<ulong, int> _leaders = [];
     private TimeSpan _lastAt;
 
-    public OperatorGoal Place(ClusterView view, TrackedRegion info, string kind, OperatorLimit limit)
+    public OperatorGoal Place(ClusterView view, TrackedRegion info, string kind, ScheduleLimitKind limit)
     {
         if (view.Now - _lastAt > _memory)
         {
@@ -79,7 +79,7 @@ internal sealed class ScatterRange(Google.Protobuf.ByteString startKey, Google.P
     /// <summary>The maximum number of regions of the range that are looked at.</summary>
     private const int MaxRegions = 2000;
 
-    public OperatorLimit Limit => OperatorLimit.Region;
+    public ScheduleLimitKind Limit => ScheduleLimitKind.Region;
 
     public SchedulerProposal Next(ClusterView view, Random random)
     {

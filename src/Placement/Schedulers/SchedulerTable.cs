@@ -53,8 +53,8 @@ internal sealed class SchedulerTable
         EvictLeader.Name,
         EvictSlowStore,
         GrantLeader.Name,
-        HotRegions.Reads,
-        HotRegions.Writes,
+        HotRegionScheduler.Reads,
+        HotRegionScheduler.Writes,
         BalanceLeader.Name,
         BalanceRegion.Name,
         ScatterRange.Name,
@@ -116,8 +116,8 @@ internal sealed class SchedulerTable
         {
             BalanceLeader.Name => new BalanceLeader(),
             BalanceRegion.Name => new BalanceRegion(),
-            HotRegions.Reads => new HotRegions(areReads: true),
-            HotRegions.Writes => new HotRegions(areReads: false),
+            HotRegionScheduler.Reads => new HotRegionScheduler(areReads: true),
+            HotRegionScheduler.Writes => new HotRegionScheduler(areReads: false),
             EvictLeader.Name => new EvictLeader(EvictLeader.Name, _ => description.StoreId),
             EvictSlowStore => new EvictLeader(EvictSlowStore, view => view.Rules.SlowStore),
             GrantLeader.Name => new GrantLeader(description.StoreId),
@@ -147,9 +147,9 @@ internal sealed class SchedulerTable
     /// <summary>Returns the leader constraints of the schedulers that are not paused.</summary>
     /// <param name="slow">The store that was slow until now; 0 if none.</param>
     /// <param name="wall">Unix milliseconds.</param>
-    internal LeaderRules LeaderRulesAt(Tables.StoreTable stores, ulong slow, TimeSpan now, long wall)
+    internal LeaderConstraints LeaderRulesAt(Tables.StoreTable stores, ulong slow, TimeSpan now, long wall)
     {
-        var rules = new LeaderRules();
+        var rules = new LeaderConstraints();
         foreach (var active in _active.Values.Where(s => s.PausedUntil <= wall))
         {
             switch (active.Description.Name)
@@ -160,7 +160,7 @@ internal sealed class SchedulerTable
                 case GrantLeader.Name:
                     rules.Granted.Add(active.Description.StoreId);
                     break;
-                case EvictSlowStore when SlowStores.Find(stores, slow, now) is { } found:
+                case EvictSlowStore when SlowStoreDetector.Find(stores, slow, now) is { } found:
                     rules.SlowStore = found;
                     rules.Evicted[found] = "it is slow";
                     break;

@@ -27,7 +27,7 @@ internal sealed class ClusterViewFactory(
     /// </summary>
     private OperatorInfluence? _expected;
 
-    internal LeaderRules LeaderRules { get; set; } = new();
+    internal LeaderConstraints LeaderConstraints { get; set; } = new();
 
     internal PausedRanges Pauses { get; } = new();
 
@@ -57,7 +57,7 @@ internal sealed class ClusterViewFactory(
             placement,
             boundaries,
             health,
-            LeaderRules,
+            LeaderConstraints,
             _wellPlaced,
             now,
             expected

@@ -48,7 +48,7 @@ internal sealed class Coordinator(
         operators.Expire(regions, now);
         views.RefreshExpectedChanges();
         patrol.Run(events, mergesRegions: !isRecovering, now);
-        views.LeaderRules = schedulers.LeaderRulesAt(stores, views.LeaderRules.SlowStore ?? 0, now, wall);
+        views.LeaderConstraints = schedulers.LeaderRulesAt(stores, views.LeaderConstraints.SlowStore ?? 0, now, wall);
         foreach (var scheduler in schedulers.All.Where(s => s.PausedUntil <= wall && s.DueAt <= now))
         {
             if (WaitReason(scheduler.Algorithm, isRecovering, now) is { } reason)
@@ -77,7 +77,7 @@ internal sealed class Coordinator(
     /// <returns>Null if the scheduler may run.</returns>
     private string? WaitReason(IScheduler scheduler, bool isRecovering, TimeSpan now)
     {
-        if (isRecovering && scheduler.Limit != OperatorLimit.Leader)
+        if (isRecovering && scheduler.Limit != ScheduleLimitKind.Leader)
             return "it waits for the end of an unsafe recovery";
         // These two don't compare the stores.
         return scheduler is EvictLeader or GrantLeader || KnowsLeaders(now)
@@ -118,18 +118,18 @@ internal sealed class Coordinator(
         }
 
         // A scheduler that waits for its own moves must not pause, or the stores would be idle when these end.
-        var isMoving = scheduler.Algorithm is BalanceRegion && operators.Count(OperatorLimit.Region) > 0;
+        var isMoving = scheduler.Algorithm is BalanceRegion && operators.Count(ScheduleLimitKind.Region) > 0;
         scheduler.RecordRun(finding, begun > 0 || isMoving, now);
     }
 
-    private static (string Setting, int Limit) LimitOf(OperatorLimit limit, SchedulingConfig config) =>
+    private static (string Setting, int Limit) LimitOf(ScheduleLimitKind limit, SchedulingConfig config) =>
         limit switch
         {
-            OperatorLimit.Leader => ("leader-schedule-limit", config.LeaderScheduleLimit),
-            OperatorLimit.Region => ("region-schedule-limit", config.RegionScheduleLimit),
-            OperatorLimit.Replica => ("replica-schedule-limit", config.ReplicaScheduleLimit),
-            OperatorLimit.Hot => ("hot-region-schedule-limit", config.HotRegionScheduleLimit),
-            OperatorLimit.Merge => ("merge-schedule-limit", config.MergeScheduleLimit),
+            ScheduleLimitKind.Leader => ("leader-schedule-limit", config.LeaderScheduleLimit),
+            ScheduleLimitKind.Region => ("region-schedule-limit", config.RegionScheduleLimit),
+            ScheduleLimitKind.Replica => ("replica-schedule-limit", config.ReplicaScheduleLimit),
+            ScheduleLimitKind.Hot => ("hot-region-schedule-limit", config.HotRegionScheduleLimit),
+            ScheduleLimitKind.Merge => ("merge-schedule-limit", config.MergeScheduleLimit),
             _ => ("", int.MaxValue),
         };
 }

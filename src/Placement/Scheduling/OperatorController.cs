@@ -220,7 +220,7 @@ internal sealed class OperatorController(
         var limit = goal.IsUrgent
             ? view.Config.ReplicaScheduleLimit
             : (int)((view.Config.ReplicaScheduleLimit + 1L) / 2);
-        var mayBegin = running is not null || operators.Count(OperatorLimit.Replica) < limit;
+        var mayBegin = running is not null || operators.Count(ScheduleLimitKind.Replica) < limit;
         var step = PlannerFor(info, view)
             .Next(
                 region,

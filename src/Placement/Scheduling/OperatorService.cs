@@ -99,7 +99,7 @@ internal sealed class OperatorService(
             var view = views.Exact(call.Now, ignoresPauses: true);
             if (view.IsMovable(info))
                 controller.Begin(
-                    _scatterer.Place(view, info, Scatterer.Kind, OperatorLimit.Region),
+                    _scatterer.Place(view, info, Scatterer.Kind, ScheduleLimitKind.Region),
                     call.Events,
                     call.Now
                 );
@@ -113,13 +113,13 @@ internal sealed class OperatorService(
     private OperatorGoal GoalOf(AddOperatorRequest request, TrackedRegion info, ClusterView view)
     {
         if (request.Scatter)
-            return _scatterer.Place(view, info, OperatorGoal.Admin, OperatorLimit.None);
+            return _scatterer.Place(view, info, OperatorGoal.Admin, ScheduleLimitKind.None);
         var voters = info.Voters.ToList();
         var goal = new OperatorGoal(
             request.RegionId,
             OperatorGoal.Admin,
             "an administrator requested it",
-            OperatorLimit.None
+            ScheduleLimitKind.None
         )
         {
             Leader = request.LeaderStoreId,

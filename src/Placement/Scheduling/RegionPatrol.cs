@@ -79,7 +79,8 @@ internal sealed class RegionPatrol(
 
             if (!CanBeginOperator(info, view))
                 continue;
-            var mayMerge = mergesRegions && view.Operators.Count(OperatorLimit.Merge) < view.Config.MergeScheduleLimit;
+            var mayMerge =
+                mergesRegions && view.Operators.Count(ScheduleLimitKind.Merge) < view.Config.MergeScheduleLimit;
             if (controller.NeedsStep(info, view))
                 PushStep(info, view, events);
             else if (mayMerge && merges.Check(info, view).Goal is { } goal)
@@ -108,7 +109,7 @@ internal sealed class RegionPatrol(
     private bool PushStep(TrackedRegion info, ClusterView view, List<IMessage> events)
     {
         var isSent = controller.PushNextStep(info, events, view.Now);
-        if (!isSent && view.Operators.Count(OperatorLimit.Replica) > 0)
+        if (!isSent && view.Operators.Count(ScheduleLimitKind.Replica) > 0)
             _waiting.Enqueue(info.Id);
         return isSent;
     }

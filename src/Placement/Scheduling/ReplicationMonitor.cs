@@ -15,7 +15,7 @@ internal sealed class ReplicationMonitor(
     PdMemberUrls members,
     StoreTable stores,
     RegionTable regions,
-    ReplicaCount replicas,
+    MaxReplicasSetting replicas,
     PlacementRuleService rules,
     RegionPatrol patrol,
     OperatorController controller
@@ -50,7 +50,7 @@ internal sealed class ReplicationMonitor(
 
     private IEnumerable<string> Warnings(Replication status)
     {
-        const int safe = ReplicaCount.Safe;
+        const int safe = MaxReplicasSetting.Safe;
         var up = stores.All.Count(s => s.State == StoreState.Up);
         if (status.Incomplete > 0)
         {
@@ -59,7 +59,7 @@ internal sealed class ReplicationMonitor(
         }
         else if (cluster.IsBootstrapped && status.Replicas < safe && up > status.Replicas)
         {
-            yield return $"each region has only {ReplicaCount.Describe(status.Replicas)}, "
+            yield return $"each region has only {MaxReplicasSetting.Describe(status.Replicas)}, "
                 + $"though there are {up} stores: "
                 + (
                     status.Replicas == 1
@@ -79,7 +79,7 @@ internal sealed class ReplicationMonitor(
 
     private string Remedy(int up)
     {
-        const int safe = ReplicaCount.Safe;
+        const int safe = MaxReplicasSetting.Safe;
         if (replicas.Wanted >= safe)
             return $"PD adds replicas once {safe} stores are up";
         return $"{(up < safe ? $"Start {safe - up} more, then run" : "Run")} tkv ctl config set max-replicas {safe}";

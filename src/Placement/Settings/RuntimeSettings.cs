@@ -9,7 +9,7 @@ namespace TiKvActors.Placement.Settings;
 /// The settings of PD and of single stores that an administrator can change at run time. Changes are durable.
 /// </summary>
 /// <param name="initial">The settings of the configuration file.</param>
-internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable stores, ReplicaCount replicas)
+internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable stores, MaxReplicasSetting replicas)
 {
     /// <summary>The values that differ from the configuration file. PD's own have the store id 0.</summary>
     private readonly Dictionary<(ulong StoreId, string Name), string> _values = [];
@@ -116,9 +116,9 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
     private SchedulingConfig ConfigWith(string name, string value) =>
         ValuesWith(0, name, value).Aggregate(initial, (c, s) => SchedulingSettings.Change(c, s.Name, s.Value));
 
-    private StorePolicy PolicyWith(ulong storeId, string name, string value) =>
+    private PerStoreSettings PolicyWith(ulong storeId, string name, string value) =>
         ValuesWith(storeId, name, value)
-            .Aggregate(StorePolicy.Default, (p, s) => SchedulingSettings.Change(p, s.Name, s.Value));
+            .Aggregate(PerStoreSettings.Default, (p, s) => SchedulingSettings.Change(p, s.Name, s.Value));
 
     private IEnumerable<(string Name, string Value)> ValuesWith(ulong storeId, string name, string value)
     {
@@ -155,7 +155,7 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
                 InitialValue = own.GetValueOrDefault(key, ""),
                 Description = "a label of the store",
             });
-        return SchedulingSettings.OfStore.Select(s => Describe(s, policy, StorePolicy.Default)).Concat(labels);
+        return SchedulingSettings.OfStore.Select(s => Describe(s, policy, PerStoreSettings.Default)).Concat(labels);
     }
 
     private static PdSetting Describe<T>(SchedulingSetting<T> setting, T current, T initial) =>

@@ -2,7 +2,7 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Stores;
 
-internal enum StoreClaim
+internal enum DuplicateStoreVerdict
 {
     /// <summary>The process serves the store.</summary>
     Accepted,
@@ -38,7 +38,7 @@ internal sealed class DuplicateStoreDetector(TimeSpan timeout)
     /// <param name="isSilent">
     /// Whether the registered process has been unresponsive for so long that it counts as gone.
     /// </param>
-    public StoreClaim Claim(
+    public DuplicateStoreVerdict Claim(
         Store? registered,
         ulong storeId,
         string address,
@@ -54,15 +54,15 @@ internal sealed class DuplicateStoreDetector(TimeSpan timeout)
         if (!_claims.TryGetValue((storeId, incarnation), out var since))
             _claims[(storeId, incarnation)] = since = now;
         if (lastSeenAt > since)
-            return StoreClaim.Refused;
+            return DuplicateStoreVerdict.Refused;
         var isReplaced = _lastStoreAt.TryGetValue(registered.Address, out var lastStore) && lastStore != storeId;
-        return isSilent || isReplaced || now - since >= timeout ? Accept(storeId) : StoreClaim.Waits;
+        return isSilent || isReplaced || now - since >= timeout ? Accept(storeId) : DuplicateStoreVerdict.Waits;
     }
 
-    private StoreClaim Accept(ulong storeId)
+    private DuplicateStoreVerdict Accept(ulong storeId)
     {
         foreach (var claim in _claims.Keys.Where(c => c.StoreId == storeId))
             _claims.Remove(claim);
-        return StoreClaim.Accepted;
+        return DuplicateStoreVerdict.Accepted;
     }
 }

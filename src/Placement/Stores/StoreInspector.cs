@@ -14,7 +14,7 @@ internal sealed class StoreInspector(
     StoreRemoval removal,
     ReplicationMonitor replication,
     ReplicaReplacement replacement,
-    ReplicaRepairCheck replicaRepair
+    RepairReadinessCheck replicaRepair
 )
 {
     public void GetStatus(GetStoreStatusRequest request, PdCall<GetStoreStatusResponse> call)

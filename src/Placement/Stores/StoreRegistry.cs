@@ -125,10 +125,10 @@ internal sealed class StoreRegistry(
             isSilent,
             call.Now
         );
-        if (claim == StoreClaim.Accepted)
+        if (claim == DuplicateStoreVerdict.Accepted)
             return true;
         var registeredAt = known!.Address;
-        if (claim == StoreClaim.Refused)
+        if (claim == DuplicateStoreVerdict.Refused)
         {
             _moving.Remove(store.Id);
             call.Fail(

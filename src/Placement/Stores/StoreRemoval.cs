@@ -19,7 +19,7 @@ internal sealed class StoreRemoval(
     PdMemberUrls members,
     StoreTable stores,
     RegionTable regions,
-    ReplicaCount replicas,
+    MaxReplicasSetting replicas,
     PlacementRuleService rules,
     ClusterViewFactory views,
     OperatorController controller
@@ -175,7 +175,7 @@ internal sealed class StoreRemoval(
 
         if (isAlive && cluster.IsBootstrapped && others < replicas.Current)
         {
-            return $"store {store.Id} cannot be removed: {ReplicaCount.Describe(replicas.Current)} need as many "
+            return $"store {store.Id} cannot be removed: {MaxReplicasSetting.Describe(replicas.Current)} need as many "
                 + $"stores, and only {others} would be left. Add one first";
         }
 

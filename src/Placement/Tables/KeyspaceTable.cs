@@ -26,7 +26,7 @@ internal sealed class KeyspaceTable
     private readonly Dictionary<string, KeyspaceMeta> _byName = new(StringComparer.Ordinal);
 
     /// <summary>Region keys at which the raw or the transactional keys of a keyspace begin or end.</summary>
-    private readonly SortedSet<ByteString> _bounds = new(ByteStringOrder.Instance);
+    private readonly SortedSet<ByteString> _bounds = new(ByteStringComparer.Instance);
 
     /// <summary>The same bounds for a fast search; null after a change.</summary>
     private ByteString[]? _sortedBounds;
@@ -67,7 +67,7 @@ internal sealed class KeyspaceTable
     public IEnumerable<ByteString> BoundsIn(Region region, int max)
     {
         var bounds = _sortedBounds ??= [.. _bounds];
-        var found = Array.BinarySearch(bounds, region.StartKey, ByteStringOrder.Instance);
+        var found = Array.BinarySearch(bounds, region.StartKey, ByteStringComparer.Instance);
         var next = found < 0 ? ~found : found + 1;
         // PD asks at each heartbeat, and most regions are inside one keyspace.
         return next == bounds.Length || !KeyRanges.Contains(region, bounds[next])

@@ -72,7 +72,7 @@ internal sealed record TrackedRegion(Region Region, Peer? Leader, ulong Term)
 }
 
 /// <summary>The regions that have a peer on one store, with their total size and load.</summary>
-internal sealed class StoreLoad
+internal sealed class StoreRegionStats
 {
     public RandomIdSet Peers { get; } = new();
 
@@ -110,7 +110,7 @@ internal sealed class RegionTable
     // Invariant: neighbours do not overlap; gaps are possible.
     private readonly SortedRegions _byStart = new();
     private readonly Dictionary<ulong, TrackedRegion> _byId = [];
-    private readonly Dictionary<ulong, StoreLoad> _stores = [];
+    private readonly Dictionary<ulong, StoreRegionStats> _stores = [];
     private readonly HashSet<ulong> _busy = [];
 
     /// <summary>The number of regions for each number of voters.</summary>
@@ -135,14 +135,14 @@ internal sealed class RegionTable
 
     internal IEnumerable<TrackedRegion> All => _byStart.From(ByteString.Empty);
 
-    internal StoreLoad On(ulong storeId)
+    internal StoreRegionStats On(ulong storeId)
     {
         if (!_stores.TryGetValue(storeId, out var load))
-            _stores[storeId] = load = new StoreLoad();
+            _stores[storeId] = load = new StoreRegionStats();
         return load;
     }
 
-    /// <inheritdoc cref="StoreLoad.Unsettled"/>
+    /// <inheritdoc cref="StoreRegionStats.Unsettled"/>
     public IEnumerable<ulong> UnsettledOn(ulong storeId) => _stores.GetValueOrDefault(storeId)?.Unsettled.All ?? [];
 
     public int PeersOn(ulong storeId) => On(storeId).Peers.Count;
@@ -300,7 +300,7 @@ internal sealed class RegionTable
         Unsettle(known);
     }
 
-    /// <summary>Adds a region to <see cref="StoreLoad.Unsettled"/>. Every report does that, too.</summary>
+    /// <summary>Adds a region to <see cref="StoreRegionStats.Unsettled"/>. Every report does that, too.</summary>
     internal void Unsettle(TrackedRegion info)
     {
         if (info.Leader is { } leader)

@@ -92,7 +92,7 @@ internal sealed class ReplicaHealth
         return $"its replicas differ: {string.Join(" against ", groups.Select(Stores))}";
 
         static string Stores(IEnumerable<ReplicaHash> replicas) =>
-            $"{EnglishText.Plural(replicas.Count(), "store")} "
+            $"{Plurals.Plural(replicas.Count(), "store")} "
             + $"{string.Join(", ", replicas.Select(r => r.Peer.StoreId))}";
     }
 

@@ -121,7 +121,7 @@ internal static class SchedulingSettings
     ];
 
     /// <summary>The settings of one store, except its labels.</summary>
-    internal static IReadOnlyList<SchedulingSetting<StorePolicy>> OfStore { get; } =
+    internal static IReadOnlyList<SchedulingSetting<PerStoreSettings>> OfStore { get; } =
     [
         new(
             "leader-weight",
@@ -188,7 +188,7 @@ internal static class SchedulingSettings
         OfPd.FirstOrDefault(s => s.Name == name)?.Change(config, value) ?? config;
 
     /// <inheritdoc cref="Change(SchedulingConfig, string, string)"/>
-    internal static StorePolicy Change(StorePolicy policy, string name, string value) =>
+    internal static PerStoreSettings Change(PerStoreSettings policy, string name, string value) =>
         name.StartsWith(LabelPrefix, StringComparison.Ordinal)
             ? policy with
             {

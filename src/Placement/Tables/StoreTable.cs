@@ -5,9 +5,9 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Tables;
 
 /// <summary>What an administrator has set for one store.</summary>
-internal sealed record StorePolicy
+internal sealed record PerStoreSettings
 {
-    public static StorePolicy Default { get; } = new();
+    public static PerStoreSettings Default { get; } = new();
 
     /// <summary>The store's share of the leaders, in proportion to the other stores' weights.</summary>
     public double LeaderWeight { get; init; } = 1;
@@ -45,7 +45,7 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     private readonly Dictionary<ulong, StoreStats> _stats = [];
     private readonly Dictionary<ulong, TimeSpan> _lastSeenAt = [];
     private readonly Dictionary<ulong, TimeSpan> _returnedAt = [];
-    private readonly Dictionary<ulong, StorePolicy> _policies = [];
+    private readonly Dictionary<ulong, PerStoreSettings> _policies = [];
     private readonly HashSet<ulong> _stopping = [];
     private TimeSpan? _startedAt;
 
@@ -146,9 +146,9 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     /// <summary>Returns whether regions have to leave the store.</summary>
     public bool MustEvacuate(ulong id, TimeSpan now) => IsRemoved(id) || IsDown(id, now);
 
-    internal StorePolicy PolicyOf(ulong id) => _policies.GetValueOrDefault(id, StorePolicy.Default);
+    internal PerStoreSettings PolicyOf(ulong id) => _policies.GetValueOrDefault(id, PerStoreSettings.Default);
 
-    internal void Set(ulong id, StorePolicy policy) => _policies[id] = policy;
+    internal void Set(ulong id, PerStoreSettings policy) => _policies[id] = policy;
 
     /// <summary>Returns the value of a label, or an empty string.</summary>
     public string LabelOf(ulong id, string key)

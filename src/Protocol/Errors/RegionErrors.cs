@@ -2,7 +2,7 @@ using Google.Protobuf;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Metapb;
-using static TiKvActors.Protocol.RegionNames;
+using static TiKvActors.Protocol.RegionDisplayNames;
 
 namespace TiKvActors.Protocol.Errors;
 

@@ -10,20 +10,20 @@ namespace TiKvActors.Protocol.Routing;
 internal sealed class Call
 {
     private readonly Shared _shared;
-    private readonly CallKind _kind;
+    private readonly RetrySafety _kind;
     private Backoff? _backoff;
     private bool _hadFreeRetry;
 
     public Call(
         CallDescription operation,
-        CallKind kind,
+        RetrySafety kind,
         TimeSpan timeout,
         CallEnvironment environment,
         CancellationToken cancellation
     )
         : this(new Shared(operation, timeout, environment.Time.GetTimestamp(), environment, cancellation), kind) { }
 
-    private Call(Shared shared, CallKind kind)
+    private Call(Shared shared, RetrySafety kind)
     {
         _shared = shared;
         _kind = kind;
@@ -47,7 +47,7 @@ internal sealed class Call
     /// </summary>
     public bool MayHaveHappened => _shared.MayHaveHappened;
 
-    private bool IsWrite => _kind is CallKind.IdempotentWrite or CallKind.ConditionalWrite;
+    private bool IsWrite => _kind is RetrySafety.IdempotentWrite or RetrySafety.ConditionalWrite;
 
     public Call ForPart() => new(_shared, _kind);
 
@@ -55,23 +55,23 @@ internal sealed class Call
     /// Returns a call with the same deadline for auxiliary requests, which change nothing that the call itself writes
     /// or reads.
     /// </summary>
-    public Call ForAuxiliaryRequests() => new(_shared, CallKind.Read);
+    public Call ForAuxiliaryRequests() => new(_shared, RetrySafety.Read);
 
     /// <summary>
     /// Starts an attempt. Its token is cancelled with the call, or when the timeout is over. The caller must dispose of
     /// it.
     /// </summary>
-    public CallAttempt StartAttempt(TimeSpan timeout)
+    public AttemptCancellation StartAttempt(TimeSpan timeout)
     {
         var remaining = Remaining;
         return new(timeout < remaining ? timeout : remaining, remaining, _shared.Environment.Time, Cancellation);
     }
 
     /// <summary>
-    /// Starts an attempt at a store. That of a <see cref="CallKind.Lock"/> ends only by its own timeout.
+    /// Starts an attempt at a store. That of a <see cref="RetrySafety.Lock"/> ends only by its own timeout.
     /// </summary>
-    public CallAttempt StartStoreAttempt(TimeSpan timeout) =>
-        _kind == CallKind.Lock
+    public AttemptCancellation StartStoreAttempt(TimeSpan timeout) =>
+        _kind == RetrySafety.Lock
             ? new(timeout, limit: timeout, _shared.Environment.Time, CancellationToken.None)
             : StartAttempt(timeout);
 
@@ -125,7 +125,7 @@ internal sealed class Call
     public void Failed(FailureKind problem, string text, Protocol.Errorpb.Error? error = null)
     {
         Interlocked.Increment(ref _shared.FailedAttempts);
-        _shared.Last = new CallFailure(problem, text, error);
+        _shared.Last = new AttemptFailure(problem, text, error);
         _shared.Environment.OnAttemptFailed(_shared.Operation, problem, text);
     }
 
@@ -148,7 +148,7 @@ internal sealed class Call
     public void RecordLostResponse(string text)
     {
         MarkUndeterminedUnlessRead();
-        if (_kind == CallKind.ConditionalWrite)
+        if (_kind == RetrySafety.ConditionalWrite)
             throw Undetermined(text);
     }
 
@@ -225,11 +225,11 @@ internal sealed class Call
                     + (ReplicaResponses.LacksQuorum ? ReplicaResponses.ToString() : _shared.Last.Text)
             )
             : _shared.Environment.TimedOut(
-                new CallTimeout(_shared.Operation, limit, FailedAttemptsText, _shared.Last, ReplicaResponses)
+                new CallTimeoutInfo(_shared.Operation, limit, FailedAttemptsText, _shared.Last, ReplicaResponses)
             );
     }
 
-    private string FailedAttemptsText => EnglishText.Count(_shared.FailedAttempts, "failed attempt");
+    private string FailedAttemptsText => Plurals.Count(_shared.FailedAttempts, "failed attempt");
 
     private sealed class Shared(
         CallDescription operation,
@@ -250,7 +250,7 @@ internal sealed class Call
         public ReplicaResponses? ReplicaResponses;
         public int FailedAttempts;
         public volatile bool MayHaveHappened;
-        public volatile CallFailure Last = CallFailure.None;
+        public volatile AttemptFailure Last = AttemptFailure.None;
     }
 }
 

@@ -14,7 +14,7 @@ internal readonly record struct CallDescription(string What, ReadOnlyMemory<byte
         if (Key is { } key)
             return $"{What} {KeyText.Brief(key.Span)}";
         if (Count is { } count)
-            return $"{What} {EnglishText.Count(count, "key")}";
+            return $"{What} {Plurals.Count(count, "key")}";
         return What;
     }
 }

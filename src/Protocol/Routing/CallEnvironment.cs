@@ -24,7 +24,7 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
     }
 
     public Call StartRead(CallDescription operation, TimeSpan timeout, CancellationToken cancellation) =>
-        new(operation, CallKind.Read, timeout, this, cancellation);
+        new(operation, RetrySafety.Read, timeout, this, cancellation);
 
     /// <summary>Returns a random number that is at least 0 and less than 1.</summary>
     public abstract double NextRandom();
@@ -59,7 +59,7 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
     public abstract bool IsUndetermined(Exception exception);
 
     /// <summary>Creates the exception for a call that had no effect until its deadline.</summary>
-    public abstract Exception TimedOut(CallTimeout timeout);
+    public abstract Exception TimedOut(CallTimeoutInfo timeout);
 }
 
 /// <summary>See the properties of the same names in <c>TikvClientOptions</c>.</summary>
@@ -76,17 +76,17 @@ internal sealed record RoutingLimits(
 /// <param name="Limit">The timeout of the call, with its unit.</param>
 /// <param name="Tries">The number of failed attempts, in words.</param>
 /// <param name="ReplicaResponses">What the replicas of the last region answered.</param>
-internal sealed record CallTimeout(
+internal sealed record CallTimeoutInfo(
     CallDescription Operation,
     string Limit,
     string Tries,
-    CallFailure Last,
+    AttemptFailure Last,
     ReplicaResponses ReplicaResponses
 );
 
 /// <summary>The reason why an attempt failed.</summary>
 /// <param name="Error">The region error, if a store answered with one.</param>
-internal sealed record CallFailure(FailureKind Problem, string Text, Error? Error = null)
+internal sealed record AttemptFailure(FailureKind Problem, string Text, Error? Error = null)
 {
-    public static readonly CallFailure None = new(FailureKind.Other, "nothing was tried yet");
+    public static readonly AttemptFailure None = new(FailureKind.Other, "nothing was tried yet");
 }

@@ -19,13 +19,13 @@ internal interface IStoreTransport
     Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        DeliveryState delivery,
-        CallAttempt attempt
+        RequestSendState delivery,
+        AttemptCancellation attempt
     );
 }
 
 /// <summary>Sends requests to PD, with retries. Thread-safe.</summary>
-internal interface IPdCalls
+internal interface IPdClient
 {
     ulong ClusterId { get; }
 
@@ -43,7 +43,7 @@ internal interface IPdCalls
 /// Records whether a request was sent. A sender and a caller that gives up may both use it concurrently; the first of
 /// them decides. Thread-safe.
 /// </summary>
-internal sealed class DeliveryState
+internal sealed class RequestSendState
 {
     private const int Waiting = 0;
     private const int Sent = 1;

@@ -4,20 +4,20 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Protocol.Routing;
 
 /// <param name="Bytes">The approximate size that the item adds to a request.</param>
-internal readonly record struct BatchItem(int Index, ByteString RequestKey, int Bytes)
+internal readonly record struct BatchKey(int Index, ByteString RequestKey, int Bytes)
 {
-    public static IReadOnlyList<BatchItem> Of(IEnumerable<ByteString> requestKeys)
+    public static IReadOnlyList<BatchKey> Of(IEnumerable<ByteString> requestKeys)
     {
-        var items = new List<BatchItem>();
+        var items = new List<BatchKey>();
         foreach (var key in requestKeys)
-            items.Add(new BatchItem(items.Count, key, key.Length));
+            items.Add(new BatchKey(items.Count, key, key.Length));
         return items;
     }
 
     /// <summary>
     /// Copies the values that a store returned to the places of their items. Items without a value keep what they have.
     /// </summary>
-    public static void TakeValues(IReadOnlyList<BatchItem> share, IEnumerable<KvPair> pairs, byte[]?[] values)
+    public static void TakeValues(IReadOnlyList<BatchKey> share, IEnumerable<KvPair> pairs, byte[]?[] values)
     {
         var found = new Dictionary<ByteString, ByteString>();
         foreach (var pair in pairs)
@@ -49,7 +49,7 @@ internal sealed class RegionBatcher(RegionRouter router, CallEnvironment environ
     /// that gets thousands of regions at the same time doesn't respond in time.
     /// </summary>
     public static IEnumerable<IReadOnlyList<ByteString>> GroupSplitKeys(IEnumerable<ByteString> requestKeys) =>
-        requestKeys.Distinct().Order(ByteStringOrder.Instance).Chunk(MaxSplits);
+        requestKeys.Distinct().Order(ByteStringComparer.Instance).Chunk(MaxSplits);
 
     /// <param name="send">Sends the items to one region, once. Returns the items that must be sent again.</param>
     /// <param name="hasLargeResponses">
@@ -57,8 +57,8 @@ internal sealed class RegionBatcher(RegionRouter router, CallEnvironment environ
     /// </param>
     public async Task RunAsync(
         Call call,
-        IReadOnlyList<BatchItem> items,
-        Func<Call, CachedRegion, IReadOnlyList<BatchItem>, Task<IReadOnlyList<BatchItem>>> send,
+        IReadOnlyList<BatchKey> items,
+        Func<Call, CachedRegion, IReadOnlyList<BatchKey>, Task<IReadOnlyList<BatchKey>>> send,
         bool hasLargeResponses = false
     )
     {
@@ -66,7 +66,7 @@ internal sealed class RegionBatcher(RegionRouter router, CallEnvironment environ
         var planned = await PlanAsync(call, items, environment.Limits.MaxBatchRequests).ConfigureAwait(false);
         await SendAllAsync(call, planned, environment.Limits.MaxBatchRequests).ConfigureAwait(false);
 
-        async Task SendAllAsync(Call part, List<(CachedRegion Region, List<BatchItem> Items)> shares, int maxItems)
+        async Task SendAllAsync(Call part, List<(CachedRegion Region, List<BatchKey> Items)> shares, int maxItems)
         {
             // Retries are a loop. As a recursion, hundreds of them would all be on the stack when the call ends.
             while (shares is [var (region, shareItems)])
@@ -90,7 +90,7 @@ internal sealed class RegionBatcher(RegionRouter router, CallEnvironment environ
             }
         }
 
-        async Task<IReadOnlyList<BatchItem>> SendAsync(Call part, CachedRegion region, List<BatchItem> shareItems)
+        async Task<IReadOnlyList<BatchKey>> SendAsync(Call part, CachedRegion region, List<BatchKey> shareItems)
         {
             if (!slots.Wait(0, CancellationToken.None))
                 await EnterAsync(part, slots).ConfigureAwait(false);
@@ -129,15 +129,15 @@ internal sealed class RegionBatcher(RegionRouter router, CallEnvironment environ
         }
     }
 
-    private async ValueTask<List<(CachedRegion Region, List<BatchItem> Items)>> PlanAsync(
+    private async ValueTask<List<(CachedRegion Region, List<BatchKey> Items)>> PlanAsync(
         Call call,
-        IReadOnlyList<BatchItem> items,
+        IReadOnlyList<BatchKey> items,
         int maxItems
     )
     {
-        var shares = new List<(CachedRegion Region, List<BatchItem> Items)>();
+        var shares = new List<(CachedRegion Region, List<BatchKey> Items)>();
         CachedRegion? region = null;
-        List<BatchItem> share = [];
+        List<BatchKey> share = [];
         long bytes = 0;
         foreach (var item in InKeyOrder(items))
         {
@@ -158,21 +158,21 @@ internal sealed class RegionBatcher(RegionRouter router, CallEnvironment environ
     /// <summary>
     /// Returns the items in key order. Often they are sorted already, for example the writes of a transaction.
     /// </summary>
-    private static IEnumerable<BatchItem> InKeyOrder(IReadOnlyList<BatchItem> items)
+    private static IEnumerable<BatchKey> InKeyOrder(IReadOnlyList<BatchKey> items)
     {
         for (var i = 1; i < items.Count; i++)
         {
-            if (ByteStringOrder.Instance.Compare(items[i - 1].RequestKey, items[i].RequestKey) > 0)
-                return items.OrderBy(item => item.RequestKey, ByteStringOrder.Instance);
+            if (ByteStringComparer.Instance.Compare(items[i - 1].RequestKey, items[i].RequestKey) > 0)
+                return items.OrderBy(item => item.RequestKey, ByteStringComparer.Instance);
         }
 
         return items;
     }
 }
 
-internal sealed class ByteStringOrder : IComparer<ByteString>
+internal sealed class ByteStringComparer : IComparer<ByteString>
 {
-    public static readonly ByteStringOrder Instance = new();
+    public static readonly ByteStringComparer Instance = new();
 
     public int Compare(ByteString? x, ByteString? y) => x!.Span.SequenceCompareTo(y!.Span);
 }

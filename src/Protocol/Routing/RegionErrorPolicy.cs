@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Protocol.Routing;
 
 /// <summary>What a region error says about the request.</summary>
-internal enum RegionErrorOutcome
+internal enum RetryVerdict
 {
     /// <summary>The request had no effect. The client retries.</summary>
     TryAgain,
@@ -24,7 +24,7 @@ internal enum RegionErrorOutcome
 /// <param name="AtLeast">The pause that the server asks for.</param>
 /// <param name="DropStore">True if the client must also ask PD for the store's address again.</param>
 internal readonly record struct RegionErrorAction(
-    RegionErrorOutcome Verdict,
+    RetryVerdict Verdict,
     BackoffKind? Pause,
     FailureKind Problem = FailureKind.Other,
     TimeSpan AtLeast = default,
@@ -104,18 +104,14 @@ internal static class RegionErrorPolicy
                 return TryAgain(null);
 
             case RegionErrorKind.RaftEntryTooLarge:
-                return new RegionErrorAction(RegionErrorOutcome.Invalid, null);
+                return new RegionErrorAction(RetryVerdict.Invalid, null);
 
             case RegionErrorKind.FlashbackInProgress
             or RegionErrorKind.FlashbackNotPrepared:
-                return new RegionErrorAction(RegionErrorOutcome.Refused, null);
+                return new RegionErrorAction(RetryVerdict.Refused, null);
 
             case RegionErrorKind.UndeterminedResult:
-                return new RegionErrorAction(
-                    RegionErrorOutcome.OutcomeUnknown,
-                    BackoffKind.NoLeader,
-                    FailureKind.NoLeader
-                );
+                return new RegionErrorAction(RetryVerdict.OutcomeUnknown, BackoffKind.NoLeader, FailureKind.NoLeader);
 
             case var kind:
                 throw new InvalidOperationException($"no reaction to region error {kind}");
@@ -123,7 +119,7 @@ internal static class RegionErrorPolicy
     }
 
     private static RegionErrorAction TryAgain(BackoffKind? pause, FailureKind problem = FailureKind.Other) =>
-        new(RegionErrorOutcome.TryAgain, pause, problem);
+        new(RetryVerdict.TryAgain, pause, problem);
 
     private static RegionErrorAction ReactToEpoch(
         EpochNotMatch error,

@@ -9,7 +9,7 @@ namespace TiKvActors.Protocol.Routing;
 /// Sends requests to the leaders of their regions, or to other replicas if the caller wants that. Retries where it is
 /// safe. Thread-safe.
 /// </summary>
-internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport transport, CallEnvironment environment)
+internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport transport, CallEnvironment environment)
 {
     /// <summary>A key greater than every key and boundary. It is used to ask PD for the last region.</summary>
     private static readonly ByteString AboveAllKeys = ByteString.CopyFrom(
@@ -145,7 +145,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         using var attempt = call.StartStoreAttempt(timeout);
         FillContext(context, call, region, peer, attempt.Timeout);
         environment.OnSending(context, address);
-        var delivery = new DeliveryState();
+        var delivery = new RequestSendState();
         var sentAt = environment.Time.GetTimestamp();
         IRegionResponse response;
         try
@@ -211,7 +211,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         CachedRegion region,
         Metapb.Peer peer,
         string address,
-        DeliveryState delivery,
+        RequestSendState delivery,
         TimeSpan timeout,
         bool isCutShort,
         Exception reason
@@ -284,12 +284,12 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
             NoteFailure(region);
         switch (reaction.Verdict)
         {
-            case RegionErrorOutcome.OutcomeUnknown:
+            case RetryVerdict.OutcomeUnknown:
                 call.RecordLostResponse(text);
                 break;
-            case RegionErrorOutcome.Invalid:
+            case RetryVerdict.Invalid:
                 throw call.Invalid(text);
-            case RegionErrorOutcome.Refused:
+            case RetryVerdict.Refused:
                 throw call.Refused(text, error.FlashbackInProgress?.FlashbackStartTs);
         }
         if (reaction.Pause is { } pause)

@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Protocol.Routing;
 
 /// <summary>The addresses and sites of the stores, as PD returns them. Thread-safe.</summary>
-internal sealed class StoreCache(IPdCalls pd, CallEnvironment environment)
+internal sealed class StoreCache(IPdClient pd, CallEnvironment environment)
 {
     /// <summary>
     /// How long replica reads avoid a store that did not respond. The leaders can answer these reads, too.

@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Protocol.Routing;
 
 /// <summary>Sends the requests by which locks are resolved. Thread-safe.</summary>
-internal interface ILockRequests
+internal interface ILockResolverClient
 {
     /// <summary>Sends a request to the region of a key, and retries it until it is answered.</summary>
     Task<T> SendAsync<T>(ByteString key, Func<IRegionRequest> build)
@@ -72,7 +72,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     /// <param name="now">A timestamp. Transactions whose locks have expired by then are rolled back.</param>
     /// <returns>The locks that could not be removed, because their transactions are alive.</returns>
     public async Task<IReadOnlyCollection<LockInfo>> ClearAsync(
-        ILockRequests requests,
+        ILockResolverClient requests,
         IReadOnlyList<LockInfo> locks,
         ulong now
     )
@@ -98,7 +98,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
 
     /// <summary>Returns the state of the transaction that holds a lock.</summary>
     /// <param name="callerStartTs">The timestamp of the read that found the lock; 0 for a write.</param>
-    public async Task<TxnStatus> StatusAsync(ILockRequests requests, LockInfo met, ulong callerStartTs, ulong now)
+    public async Task<TxnStatus> StatusAsync(ILockResolverClient requests, LockInfo met, ulong callerStartTs, ulong now)
     {
         if (_decided.Find(met.LockVersion, met.PrimaryLock) is { } known)
             return known;
@@ -113,7 +113,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     /// True: a transaction without primary lock or record is rolled back, even if the lock has not expired.
     /// </param>
     public async Task<TxnStatus> CheckAsync(
-        ILockRequests requests,
+        ILockResolverClient requests,
         LockInfo met,
         ulong callerStartTs,
         ulong now,
@@ -174,7 +174,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     }
 
     /// <param name="locks">Locks of a single transaction. Either all of them are pessimistic, or none.</param>
-    public Task ResolveAsync(ILockRequests requests, IReadOnlyList<LockInfo> locks, TxnStatus status)
+    public Task ResolveAsync(ILockResolverClient requests, IReadOnlyList<LockInfo> locks, TxnStatus status)
     {
         var first = locks[0];
         var isPessimistic = first.LockType == Op.PessimisticLock;
@@ -222,7 +222,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     /// <returns>
     /// The outcome. Null if the transaction fell back to two phases, so that only its primary lock decides.
     /// </returns>
-    private async Task<TxnStatus?> CheckSecondariesAsync(ILockRequests requests, LockInfo primary)
+    private async Task<TxnStatus?> CheckSecondariesAsync(ILockResolverClient requests, LockInfo primary)
     {
         var gate = new Lock();
         var isRolledBack = false;

@@ -9,7 +9,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Apply;
 
 /// <summary>A batch of writes to the data engine, which can contain entries of many regions.</summary>
-internal sealed class EngineBatch : IRegionBatch, IDisposable
+internal sealed class EngineBatch : IApplyBatch, IDisposable
 {
     private readonly IDataEngine _engine;
     private readonly MetaBatch _meta;
@@ -26,7 +26,7 @@ internal sealed class EngineBatch : IRegionBatch, IDisposable
 
     public IDataBatch Writes { get; }
 
-    public IMetaRows Meta => _meta;
+    public IMutableMetaRows Meta => _meta;
 
     public void Put(string cf, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) => Writes.Put(Family(cf), key, value);
 

@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Apply;
 /// <summary>
 /// The meta group's part of a batch. Keeps the changes in memory as well, because RocksDB's batches can't be read.
 /// </summary>
-internal sealed class MetaBatch(IDataEngine engine, IDataBatch writes) : IMetaRows
+internal sealed class MetaBatch(IDataEngine engine, IDataBatch writes) : IMutableMetaRows
 {
     /// <summary>The changed rows; null for a deleted one. Takes precedence over <see cref="_deletedRanges"/>.</summary>
     private readonly Dictionary<ByteString, byte[]?> _changed = [];

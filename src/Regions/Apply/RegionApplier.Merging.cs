@@ -15,13 +15,13 @@ internal sealed partial class RegionApplier
     /// <summary>The merge that the region has prepared; null if none.</summary>
     public MergeState? Merge { get; private set; } = merge;
 
-    private Error? PrepareMerge(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? PrepareMerge(ulong index, RaftCmdRequest command, IApplyBatch batch, List<ApplyEffect> effects)
     {
         var target = command.AdminRequest.PrepareMerge.Target;
         if (RefusalOf(command, Region, target) is { } refusal)
             return refusal;
 
-        Region = RegionState.WithNextVersion(Region);
+        Region = RegionTransitions.WithNextVersion(Region);
         Merge = new MergeState { Target = target, Commit = index };
         batch.PutRegionState(
             new RegionLocalState
@@ -41,10 +41,10 @@ internal sealed partial class RegionApplier
             return RegionErrors.ProposalInMergingMode(Region.Id);
         if (!command.Header.RegionEpoch.Equals(Region.RegionEpoch))
             return EpochNotMatch(command);
-        return RegionState.CheckMerge(source, target) is { } reason ? RegionErrors.Other(reason) : null;
+        return RegionTransitions.CheckMerge(source, target) is { } reason ? RegionErrors.Other(reason) : null;
     }
 
-    private Error? CommitMerge(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? CommitMerge(ulong index, RaftCmdRequest command, IApplyBatch batch, List<ApplyEffect> effects)
     {
         var commit = command.AdminRequest.CommitMerge;
         if (commit.Source is null)
@@ -69,7 +69,7 @@ internal sealed partial class RegionApplier
         var added = MvccStatsUpdates.Of(batch.ReadApplyState(commit.Source.Id));
         _mvccStats.AddVersions(added.Versions, added.OldestTs, added.NewestTs, index);
         var before = Region;
-        Region = RegionState.Merge(source!.Region, Region, index);
+        Region = RegionTransitions.Merge(source!.Region, Region, index);
         // Locks and Cleared don't cover the rows that come from the other region.
         Locks = null;
         Cleared.Clear(index);
@@ -87,11 +87,11 @@ internal sealed partial class RegionApplier
     }
 
     /// <summary>All replicas have stored the merge at <paramref name="mergeIndex"/>.</summary>
-    private void SettleMerge(ulong index, ulong mergeIndex, IRegionBatch batch, List<ApplyEffect> effects)
+    private void SettleMerge(ulong index, ulong mergeIndex, IApplyBatch batch, List<ApplyEffect> effects)
     {
         if (!Region.MergeIsUnsettled || Region.MergeIndex != mergeIndex || Merge is not null)
             return;
-        Region = RegionState.WithSettledMerge(Region);
+        Region = RegionTransitions.WithSettledMerge(Region);
         PutRegion(batch);
         effects.Add(new ApplyEffect.MergeEnded(index, Region));
     }
@@ -99,7 +99,7 @@ internal sealed partial class RegionApplier
     /// <summary>
     /// Ends the region's own merge, or raises the epoch of a region into which another one wants to merge.
     /// </summary>
-    private Error? RollBackMerge(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? RollBackMerge(ulong index, RaftCmdRequest command, IApplyBatch batch, List<ApplyEffect> effects)
     {
         if (
             !command.Header.RegionEpoch.Equals(Region.RegionEpoch)
@@ -108,7 +108,7 @@ internal sealed partial class RegionApplier
             return EpochNotMatch(command);
 
         var isRolledBack = Merge is not null;
-        Region = RegionState.WithNextVersion(Region);
+        Region = RegionTransitions.WithNextVersion(Region);
         Merge = null;
         PutRegion(batch);
         effects.Add(new ApplyEffect.MergeEnded(index, Region, isRolledBack));

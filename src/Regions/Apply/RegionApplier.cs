@@ -81,7 +81,7 @@ internal sealed partial class RegionApplier(
     /// watchers need these versions.
     /// </summary>
     /// <param name="effects">Effects are added here, in order.</param>
-    internal void Apply(IReadOnlyList<Entry> entries, IRegionBatch batch, List<ApplyEffect> effects)
+    internal void Apply(IReadOnlyList<Entry> entries, IApplyBatch batch, List<ApplyEffect> effects)
     {
         _before = (AppliedIndex, _truncated, _mvccStats);
         _newLocks.Mark();
@@ -123,7 +123,7 @@ internal sealed partial class RegionApplier(
     /// <summary>
     /// Writes the applied index to the batch that holds the applied entries: both must become durable together.
     /// </summary>
-    internal void WriteApplied(IRegionBatch batch)
+    internal void WriteApplied(IApplyBatch batch)
     {
         _newLocks.MoveTo(batch, _lockFamily);
         _newLocks.Mark();
@@ -139,7 +139,7 @@ internal sealed partial class RegionApplier(
     }
 
     /// <returns>The error with which every replica refuses the entry; null if it was applied.</returns>
-    private Error? Apply(Entry entry, RaftCmdRequest? command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? Apply(Entry entry, RaftCmdRequest? command, IApplyBatch batch, List<ApplyEffect> effects)
     {
         if (entry.EntryType == EntryType.EntryNormal)
         {
@@ -169,7 +169,7 @@ internal sealed partial class RegionApplier(
         return ApplyConfChange(entry, RaftCommandCodec.Decode(entry.Context.Span), batch, effects);
     }
 
-    private void ApplyMeta(ulong index, MetaCommand command, IRegionBatch batch, List<ApplyEffect> effects)
+    private void ApplyMeta(ulong index, MetaCommand command, IApplyBatch batch, List<ApplyEffect> effects)
     {
         Invariant.Check(
             Region.Id == MetaRegion.Id,
@@ -178,7 +178,7 @@ internal sealed partial class RegionApplier(
         effects.Add(new ApplyEffect.Executed(index, MetaStateMachine.Execute(command, batch.Meta)));
     }
 
-    private Error? ApplyMutations(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? ApplyMutations(ulong index, RaftCmdRequest command, IApplyBatch batch, List<ApplyEffect> effects)
     {
         Invariant.Check(
             Region.Id != MetaRegion.Id,
@@ -193,11 +193,11 @@ internal sealed partial class RegionApplier(
 
         // A flashback may have started, too. Writes that were proposed before it must not be applied after it has
         // started, because it would miss them.
-        if (RegionState.CheckFlashback(Region, command.Header.Flags) is { } barred)
+        if (RegionTransitions.CheckFlashback(Region, command.Header.Flags) is { } barred)
             return barred;
 
         if (command.GcSafePoint > Region.GcSafePoint)
-            UpdateRegion(index, RegionState.WithSafePoint(Region, command.GcSafePoint), batch, effects);
+            UpdateRegion(index, RegionTransitions.WithSafePoint(Region, command.GcSafePoint), batch, effects);
 
         Unpublished?.Add(command);
         var bytes = 0L;
@@ -264,7 +264,7 @@ internal sealed partial class RegionApplier(
         return null;
     }
 
-    private RangeSize PutRows(ulong index, PutRowsRequest puts, IRegionBatch batch)
+    private RangeSize PutRows(ulong index, PutRowsRequest puts, IApplyBatch batch)
     {
         Cleared.Clear(index);
         var size = new RangeSize();
@@ -284,7 +284,7 @@ internal sealed partial class RegionApplier(
 
     private Region WithRangeDeletion(DeleteRangeRequest range)
     {
-        var next = RangeDeletions.Add(
+        var next = RangeDeletionHistory.Add(
             Region,
             new RangeDeletion
             {
@@ -297,14 +297,14 @@ internal sealed partial class RegionApplier(
         return next;
     }
 
-    private void UpdateRegion(ulong index, Region next, IRegionBatch batch, List<ApplyEffect> effects)
+    private void UpdateRegion(ulong index, Region next, IApplyBatch batch, List<ApplyEffect> effects)
     {
         Region = next;
         PutRegion(batch);
         effects.Add(new ApplyEffect.RegionUpdated(index, Region));
     }
 
-    private void PutLock(ByteString key, ByteString value, IRegionBatch batch)
+    private void PutLock(ByteString key, ByteString value, IApplyBatch batch)
     {
         _hasPutLocks = true;
         if (Locks?.Lacks(key) == true || _newLocks.Contains(key))
@@ -314,7 +314,7 @@ internal sealed partial class RegionApplier(
         Locks?.Put(key, value.Span);
     }
 
-    private Error? ApplyAdmin(Entry entry, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? ApplyAdmin(Entry entry, RaftCmdRequest command, IApplyBatch batch, List<ApplyEffect> effects)
     {
         switch (command.AdminRequest.CmdType)
         {
@@ -362,7 +362,7 @@ internal sealed partial class RegionApplier(
         );
     }
 
-    private Error? ApplyFlashback(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? ApplyFlashback(ulong index, RaftCmdRequest command, IApplyBatch batch, List<ApplyEffect> effects)
     {
         if (Merge is not null || command.Header.RegionEpoch.Version != Region.RegionEpoch.Version)
             return EpochNotMatch(command);
@@ -370,12 +370,12 @@ internal sealed partial class RegionApplier(
         if (ImportFence.CheckOpen(Region) is { } closed)
             return closed;
 
-        var next = RegionState.WithFlashback(Region, command.AdminRequest.PrepareFlashback?.StartTs ?? 0);
+        var next = RegionTransitions.WithFlashback(Region, command.AdminRequest.PrepareFlashback?.StartTs ?? 0);
         UpdateRegion(index, next, batch, effects);
         return null;
     }
 
-    private Error? ApplyFence(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? ApplyFence(ulong index, RaftCmdRequest command, IApplyBatch batch, List<ApplyEffect> effects)
     {
         if (Merge is not null || command.Header.RegionEpoch.Version != Region.RegionEpoch.Version)
             return EpochNotMatch(command);
@@ -402,13 +402,13 @@ internal sealed partial class RegionApplier(
         command.Header.RegionEpoch.Version != region.RegionEpoch.Version;
 
     /// <summary>Counts the rows of an entry's files, which the peer has already ingested.</summary>
-    private Error? ApplyIngestion(Entry entry, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? ApplyIngestion(Entry entry, RaftCmdRequest command, IApplyBatch batch, List<ApplyEffect> effects)
     {
         if (RefusesFiles(Region, command))
             return EpochNotMatch(command);
 
         if (command.AdminRequest.Ingestion is { } ingestion)
-            UpdateRegion(entry.Index, RangeDeletions.Add(Region, ingestion), batch, effects);
+            UpdateRegion(entry.Index, RangeDeletionHistory.Add(Region, ingestion), batch, effects);
         var files = RaftCommandCodec.FilesOf(entry)!;
         Cleared.Clear(entry.Index);
         // Imports are for keys that had no values, so these rows turn no others into garbage.
@@ -418,15 +418,15 @@ internal sealed partial class RegionApplier(
         return null;
     }
 
-    private Error? ApplySplit(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? ApplySplit(ulong index, RaftCmdRequest command, IApplyBatch batch, List<ApplyEffect> effects)
     {
         if (Merge is not null || !command.Header.RegionEpoch.Equals(Region.RegionEpoch))
             return EpochNotMatch(command);
 
-        if (RegionState.CheckFlashback(Region, command.Header.Flags) is { } barred)
+        if (RegionTransitions.CheckFlashback(Region, command.Header.Flags) is { } barred)
             return barred;
 
-        var (error, regions, derivedAt) = RegionState.Split(Region, command.AdminRequest.Splits);
+        var (error, regions, derivedAt) = RegionTransitions.Split(Region, command.AdminRequest.Splits);
         if (error is not null)
             return RegionErrors.Other(error);
 
@@ -443,7 +443,7 @@ internal sealed partial class RegionApplier(
             if (earlier is not null || part.Peers.All(p => p.StoreId != storeId))
                 continue;
             batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = part });
-            var initial = RegionState.InitialApplyState();
+            var initial = RegionTransitions.InitialApplyState();
             initial.MvccStats = _mvccStats.ForNewRegion();
             batch.PutApplyState(part.Id, initial);
             created.Add(part);
@@ -456,20 +456,20 @@ internal sealed partial class RegionApplier(
         return null;
     }
 
-    private Error? ApplyConfChange(Entry entry, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? ApplyConfChange(Entry entry, RaftCmdRequest command, IApplyBatch batch, List<ApplyEffect> effects)
     {
         if (Merge is not null || !command.Header.RegionEpoch.Equals(Region.RegionEpoch))
             return EpochNotMatch(command);
 
-        var (error, next) = RegionState.ChangePeers(Region, command.AdminRequest.ChangePeerV2);
+        var (error, next) = RegionTransitions.ChangePeers(Region, command.AdminRequest.ChangePeerV2);
         if (error is not null)
             return RegionErrors.Other(error);
 
         Region = next;
-        IsRemoved = RegionState.FindPeer(next, peerId) is null;
+        IsRemoved = RegionTransitions.FindPeer(next, peerId) is null;
         batch.PutRegionState(
             IsRemoved
-                ? RegionState.Tombstone(next, new MetaPeer { Id = peerId, StoreId = storeId })
+                ? RegionTransitions.Tombstone(next, new MetaPeer { Id = peerId, StoreId = storeId })
                 : new RegionLocalState { State = PeerState.Normal, Region = next }
         );
         effects.Add(
@@ -478,7 +478,7 @@ internal sealed partial class RegionApplier(
         return null;
     }
 
-    private void PutRegion(IRegionBatch batch) =>
+    private void PutRegion(IApplyBatch batch) =>
         batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
 
     private Error EpochNotMatch(RaftCmdRequest command) =>

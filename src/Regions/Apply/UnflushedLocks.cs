@@ -31,7 +31,7 @@ internal sealed class UnflushedLocks
         return true;
     }
 
-    public void MoveTo(IRegionBatch batch, string family)
+    public void MoveTo(IApplyBatch batch, string family)
     {
         foreach (var (key, value) in _locks)
         {

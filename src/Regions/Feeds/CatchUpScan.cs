@@ -80,7 +80,9 @@ internal sealed class CatchUpScan(
         // newer version hid it then.
         var bytes = 0;
         foreach (
-            var ingestedAt in RangeDeletions.IngestionsOf(region, key.ToArray(), commitTs).Where(subscription.Wants)
+            var ingestedAt in RangeDeletionHistory
+                .IngestionsOf(region, key.ToArray(), commitTs)
+                .Where(subscription.Wants)
         )
         {
             if (!reader.IsValueAt(key, commitTs, ingestedAt))

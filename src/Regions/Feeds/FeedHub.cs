@@ -136,7 +136,8 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
         if (request.CalculateSize() > MaxRequestBytes)
             return new Error { Refusal = $"the request has more than {MaxRequestBytes} bytes" };
         if (
-            SubscribedRange.CheckKind(request.KvApi == ChangeDataRequest.Types.KvAPI.RawKv, host.KeyKind) is { } refusal
+            SubscriptionValidator.CheckKind(request.KvApi == ChangeDataRequest.Types.KvAPI.RawKv, host.KeyKind) is
+            { } refusal
         )
             return new Error { Refusal = refusal };
         if (request.RegionId != 0 && stream.Find(request.RegionId, request.RequestId).Count > 0)
@@ -158,7 +159,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
         feed = _feeds[regionId];
         if (version != feed.Region.RegionEpoch.Version)
             return FeedErrors.EpochNotMatch(feed.Region);
-        if (SubscribedRange.Clip(request, feed.Region, host.Mode) is not var (start, end))
+        if (SubscriptionValidator.Clip(request, feed.Region, host.Mode) is not var (start, end))
             return new Error { Refusal = $"the range has no keys of the requested kind in region {regionId}" };
 
         if (window.Starting is null)
@@ -226,7 +227,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
         _keyKind = host.KeyKind;
         foreach (var subscription in _feeds.Values.SelectMany(feed => feed.Subscriptions))
         {
-            if (SubscribedRange.CheckKind(subscription.IsRaw, _keyKind) is { } refusal)
+            if (SubscriptionValidator.CheckKind(subscription.IsRaw, _keyKind) is { } refusal)
                 subscription.Stop(new Error { Refusal = refusal });
         }
     }
@@ -302,7 +303,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
     {
         if (subscription.CheckpointTs < region.GcSafePoint)
             return FeedErrors.Collected(region.GcSafePoint);
-        var rangeDeletedAt = RangeDeletions.LastIn(region, subscription.Start, subscription.End);
+        var rangeDeletedAt = RangeDeletionHistory.LastIn(region, subscription.Start, subscription.End);
         return rangeDeletedAt > Math.Max(subscription.CheckpointTs, subscription.Options.KnownRangeDeletionTs)
             ? FeedErrors.RangeDeleted(rangeDeletedAt)
             : null;

@@ -3,12 +3,12 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Regions.Liveness;
 
 /// <summary>A peer as the follower of one term's leader.</summary>
-internal readonly record struct Follower(ulong RegionId, ulong PeerId, ulong Term)
+internal readonly record struct FollowerKey(ulong RegionId, ulong PeerId, ulong Term)
 {
     /// <summary>A hash that is the same in all processes.</summary>
     public ulong Hash => Mix(Mix(Mix(RegionId) + PeerId) + Term);
 
-    public static Follower From(FollowerId id) => new(id.RegionId, id.PeerId, id.Term);
+    public static FollowerKey From(FollowerId id) => new(id.RegionId, id.PeerId, id.Term);
 
     public FollowerId ToMessage() =>
         new()
@@ -30,19 +30,19 @@ internal readonly record struct Follower(ulong RegionId, ulong PeerId, ulong Ter
 /// <summary>A set of followers that two stores can compare by a hash.</summary>
 internal sealed class FollowerSet
 {
-    private readonly HashSet<Follower> _followers = [];
+    private readonly HashSet<FollowerKey> _followers = [];
 
-    public IReadOnlySet<Follower> All => _followers;
+    public IReadOnlySet<FollowerKey> All => _followers;
 
     public ulong Digest { get; private set; }
 
-    public void Add(Follower follower)
+    public void Add(FollowerKey follower)
     {
         if (_followers.Add(follower))
             Digest ^= follower.Hash;
     }
 
-    public void Remove(Follower follower)
+    public void Remove(FollowerKey follower)
     {
         if (_followers.Remove(follower))
             Digest ^= follower.Hash;

@@ -26,7 +26,7 @@ internal sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong pe
     public ulong Promise(ulong leaderId, ulong term)
     {
         if (_promise is not { Holds: true } || _promise.Follower.Term != term)
-            _promise = store.MakePromise(new Follower(regionId, peerId, term), leaderId, storeOf(leaderId));
+            _promise = store.MakePromise(new FollowerKey(regionId, peerId, term), leaderId, storeOf(leaderId));
         return _promise?.Epoch ?? 0;
     }
 
@@ -39,7 +39,7 @@ internal sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong pe
             if (_isDeposed)
                 return;
             var before = _followers;
-            _followers = [.. followerIds.Select(id => Add(new Follower(regionId, id, term)))];
+            _followers = [.. followerIds.Select(id => Add(new FollowerKey(regionId, id, term)))];
             Release(before.Except(_followers));
         }
     }
@@ -68,7 +68,7 @@ internal sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong pe
         }
     }
 
-    public StoreSupport SupportFrom(ulong followerId)
+    public LivenessSupport SupportFrom(ulong followerId)
     {
         foreach (var member in _followers)
         {
@@ -77,13 +77,13 @@ internal sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong pe
 
             // Read the support first: if the leader is not deposed afterwards, the follower wasn't released before.
             var support = member.Pair.Received;
-            return _isDeposed ? StoreSupport.None : support;
+            return _isDeposed ? LivenessSupport.None : support;
         }
 
-        return StoreSupport.None;
+        return LivenessSupport.None;
     }
 
-    private Member Add(Follower follower)
+    private Member Add(FollowerKey follower)
     {
         var storeId = storeOf(follower.PeerId);
         return new Member(follower, storeId, store.AddFollower(storeId, follower));
@@ -95,5 +95,5 @@ internal sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong pe
             store.RemoveFollower(member.StoreId, member.Follower);
     }
 
-    private readonly record struct Member(Follower Follower, ulong StoreId, StoreSupportState Pair);
+    private readonly record struct Member(FollowerKey Follower, ulong StoreId, StoreSupportState Pair);
 }

@@ -47,7 +47,7 @@ internal sealed class StalePromiseDetector(RaftConfig config)
             };
         if (_request is not null)
         {
-            var released = _request.Followers.Where(id => !Led.All.Contains(Follower.From(id)));
+            var released = _request.Followers.Where(id => !Led.All.Contains(FollowerKey.From(id)));
             heartbeat.Released = new FollowerList { Digest = _request.Digest, Followers = { released } };
         }
 
@@ -56,7 +56,7 @@ internal sealed class StalePromiseDetector(RaftConfig config)
     }
 
     /// <returns>The followers here that the other store releases.</returns>
-    public Follower[] Receive(StoreHeartbeat heartbeat)
+    public FollowerKey[] Receive(StoreHeartbeat heartbeat)
     {
         _otherDigest = heartbeat.FollowersDigest;
         _request = heartbeat.Promised ?? _request;
@@ -64,6 +64,6 @@ internal sealed class StalePromiseDetector(RaftConfig config)
             return [];
         if (response.Followers.Count == 0)
             _harmless = (response.Digest, _otherDigest);
-        return [.. response.Followers.Select(Follower.From).Where(Promised.All.Contains)];
+        return [.. response.Followers.Select(FollowerKey.From).Where(Promised.All.Contains)];
     }
 }

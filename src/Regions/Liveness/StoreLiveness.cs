@@ -11,7 +11,7 @@ namespace TiKvActors.Regions.Liveness;
 /// <param name="incarnation">
 /// A random number from 1 to <see cref="long.MaxValue"/>, new for each start of the store.
 /// </param>
-/// <param name="wallTicks">Reads the machine's own wall clock: see <see cref="LeaseTime"/>.</param>
+/// <param name="wallTicks">Reads the machine's own wall clock: see <see cref="LeaseClockReading"/>.</param>
 /// <param name="onSupportChanged">
 /// Called under a lock when the support for a store is withdrawn (false), and when it returns (true).
 /// </param>
@@ -156,7 +156,7 @@ internal sealed class StoreLiveness(
             onSupportChanged?.Invoke(storeId, store.GivenEpoch != 0);
     }
 
-    private void Release(Follower[] followers)
+    private void Release(FollowerKey[] followers)
     {
         foreach (var follower in followers)
         {
@@ -185,7 +185,7 @@ internal sealed class StoreLiveness(
     }
 
     /// <returns>Null if this store doesn't support the leader's.</returns>
-    internal FollowerPromise? MakePromise(Follower follower, ulong leaderId, ulong leaderStoreId)
+    internal FollowerPromise? MakePromise(FollowerKey follower, ulong leaderId, ulong leaderStoreId)
     {
         lock (_gate)
         {
@@ -210,7 +210,7 @@ internal sealed class StoreLiveness(
         }
     }
 
-    internal StoreSupportState AddFollower(ulong storeId, Follower follower)
+    internal StoreSupportState AddFollower(ulong storeId, FollowerKey follower)
     {
         lock (_gate)
         {
@@ -220,7 +220,7 @@ internal sealed class StoreLiveness(
         }
     }
 
-    internal void RemoveFollower(ulong storeId, Follower follower)
+    internal void RemoveFollower(ulong storeId, FollowerKey follower)
     {
         lock (_gate)
             _stores[storeId].Audit.Led.Remove(follower);
@@ -242,7 +242,7 @@ internal sealed class StoreLiveness(
 }
 
 /// <summary>A follower's promise not to campaign or vote. Thread-safe.</summary>
-internal sealed record FollowerPromise(Follower Follower, ulong LeaderId, ulong LeaderStoreId, ulong Epoch)
+internal sealed record FollowerPromise(FollowerKey Follower, ulong LeaderId, ulong LeaderStoreId, ulong Epoch)
 {
     private volatile bool _holds = true;
 

@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Liveness;
 /// <param name="incarnation">The random id of this start of the store.</param>
 internal sealed class StoreSupportState(RaftConfig config, ulong incarnation)
 {
-    private volatile StoreSupport _received = StoreSupport.None;
+    private volatile LivenessSupport _received = LivenessSupport.None;
 
     /// <summary>Epochs are counted from the incarnation, so that those of earlier starts don't return.</summary>
     private ulong _epochsBegun;
@@ -28,7 +28,7 @@ internal sealed class StoreSupportState(RaftConfig config, ulong incarnation)
     private long _echoed = long.MinValue;
     private int _ticksSinceEcho;
 
-    public StoreSupport Received => _received;
+    public LivenessSupport Received => _received;
 
     /// <summary>The epoch in which this store supports the other one; 0 if it doesn't.</summary>
     public ulong GivenEpoch { get; private set; }
@@ -90,7 +90,7 @@ internal sealed class StoreSupportState(RaftConfig config, ulong incarnation)
         if (IsSilent)
             return;
         var duration = TimeSpan.FromTicks(heartbeat.Duration) * (1 - config.ClockDriftBound);
-        _received = new StoreSupport(
+        _received = new LivenessSupport(
             heartbeat.Epoch,
             TimeSpan.FromTicks(heartbeat.EchoedSentAt) + duration,
             heartbeat.EchoedWallSentAt + duration.Ticks
@@ -108,7 +108,7 @@ internal sealed class StoreSupportState(RaftConfig config, ulong incarnation)
             if (_ticksSinceEcho < config.TimeoutTicks)
                 return;
             IsSilent = true;
-            _received = StoreSupport.None;
+            _received = LivenessSupport.None;
         }
 
         if (now >= _givenUntil)

@@ -22,7 +22,7 @@ internal static class MetaStateMachine
     /// The command is of an unknown kind, probably from a newer version. The peer must stop instead of skipping it.
     /// </exception>
     /// <exception cref="CorruptionException"/>
-    public static MetaResult Execute(MetaCommand command, IMetaRows rows) =>
+    public static MetaResult Execute(MetaCommand command, IMutableMetaRows rows) =>
         command switch
         {
             { AppendEvents: { } append } => Append(append, rows),
@@ -38,13 +38,13 @@ internal static class MetaStateMachine
     // ---- events
 
     /// <summary>Appends an event after the highest stored one. Only for a group that isn't running.</summary>
-    public static void AppendNext(string persistenceId, IMetaRows rows, MetaEvent next)
+    public static void AppendNext(string persistenceId, IMutableMetaRows rows, MetaEvent next)
     {
         var numbered = new MetaEvent(next) { SequenceNr = rows.HeadOf(persistenceId).Highest + 1 };
         Append(new Command.AppendEvents { PersistenceId = persistenceId, Events = { numbered } }, rows);
     }
 
-    private static MetaResult Append(Command.AppendEvents append, IMetaRows rows)
+    private static MetaResult Append(Command.AppendEvents append, IMutableMetaRows rows)
     {
         var id = append.PersistenceId;
         var events = append.Events;
@@ -75,10 +75,10 @@ internal static class MetaStateMachine
         return null;
     }
 
-    private static bool IsStored(string id, MetaEvent e, MetaJournalHead head, IMetaRows rows) =>
+    private static bool IsStored(string id, MetaEvent e, MetaJournalHead head, IMutableMetaRows rows) =>
         e.Writer.Length > 0 && EventAt(id, e.SequenceNr, head, rows)?.Writer == e.Writer;
 
-    private static MetaEvent? EventAt(string id, long sequenceNr, MetaJournalHead head, IMetaRows rows)
+    private static MetaEvent? EventAt(string id, long sequenceNr, MetaJournalHead head, IMutableMetaRows rows)
     {
         if (sequenceNr <= head.DeletedTo || sequenceNr > head.Highest)
             return null;
@@ -91,7 +91,7 @@ internal static class MetaStateMachine
             );
     }
 
-    private static MetaResult Delete(Command.DeleteEvents delete, IMetaRows rows)
+    private static MetaResult Delete(Command.DeleteEvents delete, IMutableMetaRows rows)
     {
         var id = delete.PersistenceId;
         var head = rows.HeadOf(id);
@@ -106,7 +106,7 @@ internal static class MetaStateMachine
 
     // ---- snapshots
 
-    private static MetaResult Save(Command.SaveSnapshot save, IMetaRows rows)
+    private static MetaResult Save(Command.SaveSnapshot save, IMutableMetaRows rows)
     {
         var id = save.PersistenceId;
         var snapshot = save.Snapshot;
@@ -127,7 +127,7 @@ internal static class MetaStateMachine
         return Done();
     }
 
-    private static MetaResult Delete(Command.DeleteSnapshots delete, IMetaRows rows)
+    private static MetaResult Delete(Command.DeleteSnapshots delete, IMutableMetaRows rows)
     {
         if (delete.Bounds is null)
             return Invalid("the request to delete snapshots has no bounds");
@@ -163,7 +163,7 @@ internal static class MetaStateMachine
     /// Stores a record if it has the expected revision. Repeating the same command succeeds as a duplicate. If two
     /// writers could store equal values, each value has to contain something that identifies its writer.
     /// </summary>
-    private static MetaResult Put(Command.PutRecord put, IMetaRows rows)
+    private static MetaResult Put(Command.PutRecord put, IMutableMetaRows rows)
     {
         var key = MetaRegion.Record(put.Name);
         var current = rows.Read(key, MetaRecord.Parser);
@@ -186,7 +186,7 @@ internal static class MetaStateMachine
 
     private static MetaResult Invalid(string reason) => new() { Invalid = new Result.Invalid { Reason = reason } };
 
-    private static MetaResult Fenced(string id, long refused, MetaJournalHead head, IMetaRows rows) =>
+    private static MetaResult Fenced(string id, long refused, MetaJournalHead head, IMutableMetaRows rows) =>
         new()
         {
             Fenced = new Result.Fenced

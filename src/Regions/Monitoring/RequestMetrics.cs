@@ -53,7 +53,7 @@ internal sealed class RequestMetrics : IDisposable
     private readonly KeyValuePair<string, object?> _node;
 
     /// <summary>The answered requests by kind, then by result.</summary>
-    private readonly long[][] _counts = [.. RequestKind.All.Select(_ => new long[RequestResult.All.Count])];
+    private readonly long[][] _counts = [.. RequestKind.All.Select(_ => new long[RequestResultLabel.All.Count])];
 
     static RequestMetrics()
     {
@@ -80,7 +80,7 @@ internal sealed class RequestMetrics : IDisposable
 
     public void Dispose() => _nodes.TryRemove(this, out _);
 
-    public void AddRequest(RequestKind kind, RequestResult result, double seconds)
+    public void AddRequest(RequestKind kind, RequestResultLabel result, double seconds)
     {
         Interlocked.Increment(ref _counts[kind.Index][result.Index]);
         _duration.Record(seconds, _node, new("type", kind.Name));
@@ -128,7 +128,7 @@ internal sealed class RequestMetrics : IDisposable
 
     private IEnumerable<Measurement<long>> ObserveResults() =>
         from kind in RequestKind.All
-        from result in RequestResult.All
+        from result in RequestResultLabel.All
         let count = CountOf(kind, result)
         where count > 0
         select new Measurement<long>(count, _node, new("result", result.Name), new("type", kind.Name));
@@ -138,10 +138,10 @@ internal sealed class RequestMetrics : IDisposable
     /// </summary>
     private IEnumerable<Measurement<long>> ObserveFailures() =>
         from kind in RequestKind.All
-        where RequestResult.All.Any(result => CountOf(kind, result) > 0)
-        let failures = RequestResult.All.Where(result => result.IsFailure).Sum(result => CountOf(kind, result))
+        where RequestResultLabel.All.Any(result => CountOf(kind, result) > 0)
+        let failures = RequestResultLabel.All.Where(result => result.IsFailure).Sum(result => CountOf(kind, result))
         select new Measurement<long>(failures, _node, new("type", kind.Name));
 
-    private long CountOf(RequestKind kind, RequestResult result) =>
+    private long CountOf(RequestKind kind, RequestResultLabel result) =>
         Volatile.Read(ref _counts[kind.Index][result.Index]);
 }

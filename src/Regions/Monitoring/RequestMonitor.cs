@@ -70,7 +70,7 @@ internal sealed class RequestMonitor(
     {
         var (request, kind, timeline) = watched;
         timeline.End();
-        var result = RequestResult.Of(response);
+        var result = RequestResultLabel.Of(response);
         var seconds = timeline.Seconds;
         // A routed request counts on the node that routes it, but only its parts pass the stages of a region.
         if (request.Context?.Sender != RequestSender.LocalSubrequest)
@@ -114,7 +114,7 @@ internal sealed class RequestMonitor(
             : null;
     }
 
-    private SlowRequest Describe(MonitoredRequest watched, RequestResult result)
+    private SlowRequest Describe(MonitoredRequest watched, RequestResultLabel result)
     {
         var (request, kind, timeline) = watched;
         var (key, startTs) = kind.SubjectOf(request);

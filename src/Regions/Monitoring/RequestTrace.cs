@@ -81,7 +81,7 @@ internal sealed class RequestTrace
             _stages.Add((stage, end));
     }
 
-    internal void End(TimeSpan duration, RequestResult result)
+    internal void End(TimeSpan duration, RequestResultLabel result)
     {
         using var outside = OutsideOfSpans.Enter();
         var origin = _span.StartTimeUtc;

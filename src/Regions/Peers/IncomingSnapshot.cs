@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Peers;
 /// Receives the snapshot of a follower that needs compacted entries. The leader sends only its metadata. The follower
 /// pulls and stages the rows, passes the snapshot to Raft, and installs it through the recorded state Applying.
 /// </summary>
-internal sealed class IncomingSnapshot(Replica replica, RaftNode raft, PeerRequests requests)
+internal sealed class IncomingSnapshot(Replica replica, RaftNode raft, PeerRequestDispatcher requests)
 {
     // The announced snapshot that is being pulled, or is staged and waits for its Ready, or is being deleted unused. No
     // other snapshot is pulled meanwhile, because it may use the same directory.
@@ -142,7 +142,7 @@ internal sealed class IncomingSnapshot(Replica replica, RaftNode raft, PeerReque
         };
         // What this store knows about the rows that are replaced doesn't apply to the new ones.
         record.MvccStats?.CountedSince = metadata.Index;
-        replica.Out.Install = new InstallTask(record, region, pulled);
+        replica.Out.Install = new InstallSnapshotTask(record, region, pulled);
     }
 
     public void OnInstalled()

@@ -64,12 +64,15 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
     /// </summary>
     /// <param name="decided">The message for the peer; null if nothing was decided.</param>
     /// <returns>The requests that are left for a reader.</returns>
-    public IReadOnlyList<DecisionTask> Decide(IReadOnlyList<DecisionTask> decisions, out PeerMessage.Decided? decided)
+    public IReadOnlyList<EvaluateCommandTask> Decide(
+        IReadOnlyList<EvaluateCommandTask> decisions,
+        out PeerMessage.Decided? decided
+    )
     {
         decided = null;
         if (!decisions.Any(task => task.Request.CanRunInline))
             return decisions;
-        var left = new List<DecisionTask>();
+        var left = new List<EvaluateCommandTask>();
         var done = new List<(LatchedRequest, Exception?)>(decisions.Count);
         using var snapshot = memorySnapshot();
         foreach (var task in decisions)
@@ -85,7 +88,7 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
         return left;
     }
 
-    private bool TryDecide(DecisionTask task, IDataSnapshot snapshot)
+    private bool TryDecide(EvaluateCommandTask task, IDataSnapshot snapshot)
     {
         try
         {

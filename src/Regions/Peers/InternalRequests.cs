@@ -9,7 +9,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>A membership change that PD wants. It is not answered: PD sees the result in the next heartbeat.</summary>
-internal sealed class PdChangePeersRequest(Context context, ChangePeerV2 changes, IRegionEvents events)
+internal sealed class PdChangePeersRequest(Context context, ChangePeerV2 changes, IRegionEventListener events)
     : ChangePeersRequest(context, TimeSpan.MaxValue)
 {
     public override ChangePeerV2Request Changes { get; } =
@@ -28,7 +28,7 @@ internal sealed class PdChangePeersRequest(Context context, ChangePeerV2 changes
 }
 
 /// <summary>A leader transfer that PD wants. PD sees from the next heartbeat's sender whether it succeeded.</summary>
-internal sealed class PdTransferLeaderRequest(Context context, MetaPeer to, IRegionEvents events)
+internal sealed class PdTransferLeaderRequest(Context context, MetaPeer to, IRegionEventListener events)
     : TransferLeaderRequest(context, TimeSpan.MaxValue)
 {
     public override MetaPeer To => to;
@@ -46,7 +46,7 @@ internal sealed class PdTransferLeaderRequest(Context context, MetaPeer to, IReg
 /// <summary>
 /// A merge into another region that PD wants. PD sees the result from the heartbeats of both regions.
 /// </summary>
-internal sealed class PdMergeRequest(Context context, Region target, IRegionEvents events)
+internal sealed class PdMergeRequest(Context context, Region target, IRegionEventListener events)
     : MergeRequest(context, TimeSpan.MaxValue)
 {
     public override Region Target => target;
@@ -58,7 +58,7 @@ internal sealed class PdMergeRequest(Context context, Region target, IRegionEven
 }
 
 /// <summary>A split that PD wants, at region keys.</summary>
-internal sealed class PdSplitRequest(Context context, IReadOnlyList<ByteString> keys, IRegionEvents events)
+internal sealed class PdSplitRequest(Context context, IReadOnlyList<ByteString> keys, IRegionEventListener events)
     : SplitRequest(context, TimeSpan.MaxValue)
 {
     public override IReadOnlyList<ByteString> SplitKeys => keys;
@@ -74,7 +74,7 @@ internal sealed class AutoSplitRequest(
     Context context,
     IReadOnlyList<ByteString> keys,
     SplitReason reason,
-    IRegionEvents events
+    IRegionEventListener events
 ) : SplitRequest(context, TimeSpan.MaxValue)
 {
     public override IReadOnlyList<ByteString> SplitKeys => keys;
@@ -87,7 +87,7 @@ internal sealed class AutoSplitRequest(
 }
 
 /// <summary>Records a GC in the log. If that fails, the region is only collected once more.</summary>
-internal sealed class FinishGcRequest(Context context, GcResult result) : RegionRequest(context, TimeSpan.MaxValue)
+internal sealed class RecordGcRequest(Context context, GcResult result) : RegionRequest(context, TimeSpan.MaxValue)
 {
     public AdminRequest Command => new() { CmdType = AdminCmdType.FinishGc, GcResult = result };
 

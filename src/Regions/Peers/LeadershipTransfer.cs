@@ -5,7 +5,12 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>Transfers leadership to another voter: on request, before a shutdown, or after a disk error.</summary>
-internal sealed class LeadershipTransfer(Replica replica, RaftNode raft, PeerRequests requests, StoreTopology topology)
+internal sealed class LeadershipTransfer(
+    Replica replica,
+    RaftNode raft,
+    PeerRequestDispatcher requests,
+    StoreTopology topology
+)
 {
     /// <summary>
     /// A voter that lacks more committed entries is the last choice for a leader transfer, wherever it is.
@@ -73,7 +78,7 @@ internal sealed class LeadershipTransfer(Replica replica, RaftNode raft, PeerReq
     /// </summary>
     private TimeSpan HandOverRank(ulong peerId)
     {
-        if (RegionState.FindPeer(replica.Region, peerId) is { StoreId: var id } && topology.IsRemote(id))
+        if (RegionTransitions.FindPeer(replica.Region, peerId) is { StoreId: var id } && topology.IsRemote(id))
             return topology.RoundTripTo(id);
         if (raft.Term == _handOverTerm)
             return TimeSpan.MinValue;

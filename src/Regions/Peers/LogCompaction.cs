@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Peers;
 internal sealed class LogCompaction(
     Replica replica,
     RaftNode raft,
-    LogSegments segments,
+    LogEntryLocator segments,
     PeerMerge merge,
     RaftLogSpace logSpace
 )

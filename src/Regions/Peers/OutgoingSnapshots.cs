@@ -69,7 +69,7 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
                 {
                     Index = index,
                     Term = term,
-                    ConfState = RegionState.ToConfState(region),
+                    ConfState = RegionTransitions.ToConfState(region),
                 },
                 Data = new RaftSnapshotData { Region = region, MvccStats = stats }.ToByteString(),
             }
@@ -90,14 +90,14 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
     {
         if (
             _requests.Remove(to)
-            || RegionState.FindPeer(replica.Region, to) is not { CopiesLeader: false } follower
+            || RegionTransitions.FindPeer(replica.Region, to) is not { CopiesLeader: false } follower
             || !topology.IsRemote(follower.StoreId)
             || replica.Region.MergeIsUnsettled
         )
             return false;
         var near = raft
             .Followers.Where(f => f is { State: ReplicationState.Replicate, SilentChecks: < 2 })
-            .Select(f => RegionState.FindPeer(replica.Region, f.Id))
+            .Select(f => RegionTransitions.FindPeer(replica.Region, f.Id))
             .FirstOrDefault(p => p is not null && topology.ShareSite(p.StoreId, follower.StoreId));
         if (near is null)
             return false;

@@ -36,12 +36,12 @@ internal sealed class Peer
     /// </param>
     public Peer(
         PeerConfig config,
-        StoreResources store,
+        SharedPeerResources store,
         PeerInitialState initial,
         StoreLiveness liveness,
         Random random,
         TimeSpan now,
-        Action<RaftEvent>? onRaftEvent = null
+        Action<RaftDebugEvent>? onRaftEvent = null
     )
     {
         Liveness = new PeerLiveness(liveness, initial.Region.Id, initial.Self.Id, id =>
@@ -57,7 +57,7 @@ internal sealed class Peer
             new RaftInitialState
             {
                 HardState = initial.HardState,
-                ConfState = RegionState.ToConfState(initial.Region),
+                ConfState = RegionTransitions.ToConfState(initial.Region),
                 AppliedIndex = initial.AppliedIndex,
                 TruncatedIndex = initial.TruncatedIndex,
                 TruncatedTerm = initial.TruncatedTerm,
@@ -76,10 +76,10 @@ internal sealed class Peer
         Storage = new PeerStorage(Replica, Raft, _sender, initial);
         _backlog = new PeerBacklog(Raft, store.Pressure, Storage.Segments, store.RaftLogSpace);
         Validator = new RequestValidator(Replica, Raft);
-        Requests = new PeerRequests(Replica, Raft, Validator, _sender, store, random);
+        Requests = new PeerRequestDispatcher(Replica, Raft, Validator, _sender, store, random);
         IncomingSnapshot = new IncomingSnapshot(Replica, Raft, Requests);
         Transfer = new LeadershipTransfer(Replica, Raft, Requests, store.Topology);
-        Removal = new PeerRemoval(Replica, Raft, Requests);
+        Removal = new StalePeerDetector(Replica, Raft, Requests);
         Split = new PeerSplit(Replica, Validator, Requests.Proposer);
         Merge = new PeerMerge(Replica, Raft, Validator, Requests.Proposer, Removal, initial.Merge);
         Membership = new PeerMembership(Replica, Raft, Requests.Proposer, Merge);
@@ -92,7 +92,7 @@ internal sealed class Peer
 
     public RequestValidator Validator { get; }
 
-    public PeerRequests Requests { get; }
+    public PeerRequestDispatcher Requests { get; }
 
     internal PeerStorage Storage { get; }
 
@@ -108,7 +108,7 @@ internal sealed class Peer
 
     internal LeadershipTransfer Transfer { get; }
 
-    internal PeerRemoval Removal { get; }
+    internal StalePeerDetector Removal { get; }
 
     internal LogCompaction Compaction { get; }
 
@@ -217,17 +217,17 @@ internal sealed class Peer
             case TransferLeaderRequest transfer:
                 Transfer.Submit(transfer);
                 break;
-            case UploadRequest upload:
+            case SstUploadRequest upload:
                 Replica.Out.Uploads = [.. Replica.Out.Uploads, upload];
                 break;
-            case FenceRequest fence:
+            case ImportFenceRequest fence:
                 var fencing = new AdminRequest { CmdType = AdminCmdType.FenceRegion, Fence = fence.Fence };
                 Requests.Proposer.Propose([fence], new RaftCmdRequest { AdminRequest = fencing });
                 break;
-            case FinishGcRequest gc:
+            case RecordGcRequest gc:
                 Requests.Proposer.Propose([gc], new RaftCmdRequest { AdminRequest = gc.Command });
                 break;
-            case HashRequest hash:
+            case ProposeHashRequest hash:
                 var command = new AdminRequest { CmdType = AdminCmdType.ComputeHash, ComputeHash = hash.Command };
                 Requests.Proposer.Propose([hash], new RaftCmdRequest { AdminRequest = command });
                 break;
@@ -485,7 +485,7 @@ internal sealed class Peer
             $"{Replica.RegionName}, peer {Self.Id}: a snapshot was installed, but no installation was requested"
         );
         Replica.Region = region;
-        Replica.Self = RegionState.FindPeer(region, Self.Id) ?? Self;
+        Replica.Self = RegionTransitions.FindPeer(region, Self.Id) ?? Self;
         Replica.State = PeerState.Normal;
         Replica.AppliedIndex = snapshot.Metadata.Index;
         Merge.OnSnapshotInstalled();
@@ -528,7 +528,7 @@ internal sealed class Peer
             case ApplyEffect.PeersChanged changed:
                 Replica.Region = changed.Region;
                 Raft.ApplyConfChange(changed.Index, changed.Change);
-                Replica.Self = RegionState.FindPeer(Region, Self.Id) ?? Self;
+                Replica.Self = RegionTransitions.FindPeer(Region, Self.Id) ?? Self;
                 Replica.Out.ReportToPd |= IsLeader;
                 if (changed.RemovedSelf)
                     Removal.BecomeTombstone();
@@ -538,7 +538,7 @@ internal sealed class Peer
                 Replica.Out.RangeChanges =
                 [
                     .. Replica.Out.RangeChanges,
-                    new SplitTask(split.Derived, split.Regions, split.Created, IsLeader),
+                    new SplitResult(split.Derived, split.Regions, split.Created, IsLeader),
                 ];
                 Replica.Out.ReportToPd |= IsLeader;
                 break;

@@ -4,10 +4,10 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Counts a peer's entries that wait for disk I/O in the <see cref="StorePressure"/>, and its whole log in the
+/// Counts a peer's entries that wait for disk I/O in the <see cref="StoreWritePressure"/>, and its whole log in the
 /// <see cref="RaftLogSpace"/>.
 /// </summary>
-internal sealed class PeerBacklog(RaftNode raft, StorePressure store, LogSegments log, RaftLogSpace logSpace)
+internal sealed class PeerBacklog(RaftNode raft, StoreWritePressure store, LogEntryLocator log, RaftLogSpace logSpace)
 {
     private readonly CounterContribution _logBytes = new(logSpace.UsedBytes);
     private readonly CounterContribution _asLeader = new(store.LeaderBacklog);

@@ -24,7 +24,7 @@ internal sealed record PeerInitialState
 
     public IReadOnlyList<Protocol.Eraftpb.Entry> Entries { get; init; } = [];
 
-    public LogSegments Segments { get; init; } = new();
+    public LogEntryLocator Segments { get; init; } = new();
 
     public long LastSequenceNr { get; init; }
 

@@ -29,7 +29,7 @@ internal sealed class PeerMembership(Replica replica, RaftNode raft, Proposer pr
     {
         var nowhere = changes.Changes.FirstOrDefault(c => c.Peer is null or { Id: 0 } or { StoreId: 0 });
         var error = nowhere is null
-            ? RegionState.ChangePeers(replica.Region, changes).Error
+            ? RegionTransitions.ChangePeers(replica.Region, changes).Error
             : $"a membership change of region {replica.Region.Id} lacks the peer's id or store: {nowhere}";
         if (error is { } invalid)
         {

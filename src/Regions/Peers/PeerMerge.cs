@@ -24,7 +24,7 @@ internal sealed class PeerMerge(
     RaftNode raft,
     RequestValidator validator,
     Proposer proposer,
-    PeerRemoval removal,
+    StalePeerDetector removal,
     MergeState? initial
 )
 {
@@ -111,7 +111,7 @@ internal sealed class PeerMerge(
 
         var error =
             target is { State: PeerState.Normal } && target.Region.RegionEpoch.Equals(request.Target.RegionEpoch)
-                ? RegionState.CheckMerge(Region, target.Region)
+                ? RegionTransitions.CheckMerge(Region, target.Region)
                 : $"region {Region.Id} cannot merge into region {request.Target.Id}, which has changed";
         if (error is null && !raft.Followers.All(f => f is { State: ReplicationState.Replicate, SilentChecks: < 2 }))
             error =
@@ -146,7 +146,7 @@ internal sealed class PeerMerge(
         replica.Out.RangeChanges =
         [
             .. replica.Out.RangeChanges,
-            new MergeTask(merged.Region, merged.Source, merged.PreparedAt),
+            new MergeResult(merged.Region, merged.Source, merged.PreparedAt),
         ];
         replica.Out.SyncMerge = merged.Index;
     }
@@ -368,7 +368,7 @@ internal sealed class PeerMerge(
         // log. See MustKeepLog.
         if (
             merge.Source is null
-            || RegionState.CheckMerge(merge.Source, Region) is not null
+            || RegionTransitions.CheckMerge(merge.Source, Region) is not null
             || !raft.Followers.All(f =>
                 f is { State: ReplicationState.Replicate, SilentChecks: < 2 } && f.MatchIndex >= compacted
             )

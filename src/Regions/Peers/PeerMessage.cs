@@ -73,7 +73,8 @@ internal static class PeerMessage
     );
 
     /// <summary>
-    /// Tells the peer that its region doesn't exist any more, or has removed it: see <see cref="PeerRemoval.GiveUp"/>.
+    /// Tells the peer that its region doesn't exist any more, or has removed it: see
+    /// <see cref="StalePeerDetector.GiveUp"/>.
     /// </summary>
     public sealed record GiveUp(RegionEpoch Epoch);
 
@@ -127,7 +128,7 @@ internal static class PeerMessage
         WrittenTotals Written
     );
 
-    public sealed record LogEntriesRead(LogRead Read, IReadOnlyList<Protocol.Eraftpb.Entry> Entries);
+    public sealed record LogEntriesRead(LogReadRequest Read, IReadOnlyList<Protocol.Eraftpb.Entry> Entries);
 
     /// <summary>A batch could not be written, or an entry can't be applied. The peer must stop.</summary>
     internal sealed record ApplyFailed(Exception Cause);
@@ -204,7 +205,7 @@ internal sealed record PeerStatus(
 /// Asks an applier for the safe timestamp of a region. Its leader guarantees that nothing more is committed at or below
 /// <paramref name="Bound"/>, except by transactions that already hold locks.
 /// </summary>
-/// <param name="Timestamp">The timestamp of the <see cref="SafeTimestamps"/> round that needs the response.</param>
+/// <param name="Timestamp">The timestamp of the <see cref="SafeTsAdvancer"/> round that needs the response.</param>
 /// <param name="Term">The term in which the leader was elected.</param>
 internal sealed record ResolveTsRequest(ulong RegionId, ulong Timestamp, ulong Term, ulong Bound);
 

@@ -24,7 +24,7 @@ internal sealed class PeerOutput
     public RaftAdvanced? Persist { get; set; }
 
     /// <summary>A snapshot to install; then call <see cref="Peer.Installed"/>.</summary>
-    public InstallTask? Install { get; set; }
+    public InstallSnapshotTask? Install { get; set; }
 
     /// <summary>
     /// Committed entries to apply in order, after all earlier ones; then call <see cref="Peer.Applied"/>. They are
@@ -44,12 +44,12 @@ internal sealed class PeerOutput
     /// <summary>
     /// Latched requests to decide on a snapshot that is taken now; then call <see cref="TxnScheduler.Decided"/>.
     /// </summary>
-    public List<DecisionTask> Decisions { get; } = [];
+    public List<EvaluateCommandTask> Decisions { get; } = [];
 
     /// <summary>What the region's transactions need from PD; null if they need nothing.</summary>
-    public TxnOutput? Transactions { get; set; }
+    public TxnSchedulerOutput? Transactions { get; set; }
 
-    public List<PeerReply> Replies { get; } = [];
+    public List<PendingReply> Replies { get; } = [];
 
     /// <summary>Old entries to read from the journal; then call <see cref="PeerStorage.ProvideEntries"/>.</summary>
     public LogReadTask[] LogReads { get; set; } = [];
@@ -87,10 +87,10 @@ internal sealed class PeerOutput
     /// A truncation of the journal: save its snapshot, delete the events up to the snapshot's number; then call
     /// <see cref="PeerStorage.Truncated"/>.
     /// </summary>
-    public TruncateTask? Truncate { get; set; }
+    public TruncateLogTask? Truncate { get; set; }
 
     /// <summary>Valid parts of uploads; after the last one, <see cref="Proposer.ProposeIngestion"/>.</summary>
-    public UploadRequest[] Uploads { get; set; } = [];
+    public SstUploadRequest[] Uploads { get; set; } = [];
 
     /// <summary>Splits for which PD has to be asked for ids; then call <see cref="PeerSplit.Propose"/>.</summary>
     public SplitRequest[] SplitIdsWanted { get; set; } = [];
@@ -104,7 +104,7 @@ internal sealed class PeerOutput
     /// <summary>
     /// The splits, and the merges of other regions into this one, that were applied here, in their order.
     /// </summary>
-    public RangeChange[] RangeChanges { get; set; } = [];
+    public SplitOrMergeResult[] RangeChanges { get; set; } = [];
 
     /// <summary>
     /// If not null, the data engine has to be synced because a merge has been applied; then call
@@ -134,7 +134,7 @@ internal sealed class PeerOutput
     public bool ReportToPd { get; set; }
 }
 
-internal readonly record struct PeerReply(RegionRequest Request, Error? Error, object? Result = null)
+internal readonly record struct PendingReply(RegionRequest Request, Error? Error, object? Result = null)
 {
     public void Deliver()
     {
@@ -149,7 +149,7 @@ internal readonly record struct PeerReply(RegionRequest Request, Error? Error, o
             case WriteRequest write:
                 write.Succeed();
                 break;
-            case IndexRequest read:
+            case ReadIndexOnlyRequest read:
                 read.Succeed((ulong)Result!);
                 break;
             case LatchedRequest latched when Result is ReadFailure failure:
@@ -170,10 +170,10 @@ internal readonly record struct PeerReply(RegionRequest Request, Error? Error, o
             case ChangePeersRequest change:
                 change.Succeed((Region)Result!);
                 break;
-            case UploadRequest upload:
+            case SstUploadRequest upload:
                 upload.Succeed();
                 break;
-            case FenceRequest fence:
+            case ImportFenceRequest fence:
                 fence.Succeed();
                 break;
             case TransferLeaderRequest transfer:
@@ -186,28 +186,28 @@ internal readonly record struct PeerReply(RegionRequest Request, Error? Error, o
 /// <param name="Record">The record that is written to the data engine and synced before the journal is changed.</param>
 /// <param name="Region">The region as of the snapshot.</param>
 /// <param name="Message">The <c>MsgSnapshot</c> whose data is staged.</param>
-internal sealed record InstallTask(ApplyingSnapshot Record, Region Region, RaftMessage Message);
+internal sealed record InstallSnapshotTask(ApplyingSnapshot Record, Region Region, RaftMessage Message);
 
 /// <param name="SequenceNr">The sequence number of the journal's snapshot, and of the last event to delete.</param>
-internal sealed record TruncateTask(RaftTruncated Snapshot, long SequenceNr);
+internal sealed record TruncateLogTask(RaftTruncated Snapshot, long SequenceNr);
 
-internal readonly record struct LogReadTask(LogRead Read, long FromSequenceNr, long ToSequenceNr);
+internal readonly record struct LogReadTask(LogReadRequest Read, long FromSequenceNr, long ToSequenceNr);
 
-internal abstract record RangeChange;
+internal abstract record SplitOrMergeResult;
 
 /// <param name="Region">The region after the merge.</param>
 /// <param name="Source">The region that was merged into it. Its peer on this store has to end.</param>
 /// <param name="PreparedAt">The index of PrepareMerge in the source's log.</param>
-internal sealed record MergeTask(Region Region, Region Source, ulong PreparedAt) : RangeChange;
+internal sealed record MergeResult(Region Region, Region Source, ulong PreparedAt) : SplitOrMergeResult;
 
 /// <param name="Created">The new regions whose peers start on this store now.</param>
 /// <param name="Campaign">
 /// True if this peer led the parent region: the new peers then campaign immediately instead of after an election
 /// timeout.
 /// </param>
-internal sealed record SplitTask(
+internal sealed record SplitResult(
     Region Derived,
     IReadOnlyList<Region> Regions,
     IReadOnlyList<Region> Created,
     bool Campaign
-) : RangeChange;
+) : SplitOrMergeResult;

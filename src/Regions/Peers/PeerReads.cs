@@ -29,7 +29,7 @@ namespace TiKvActors.Regions.Peers;
 /// <b>Stale reads</b> are at or below the peer's safe timestamp. No transaction commits there any more, except by
 /// entries that this peer has already applied. So the peer answers on its own, whether it leads or not. It ignores
 /// locks, because their transactions commit at later timestamps. For how the safe timestamp advances see
-/// <see cref="Stores.SafeTimestamps"/>.
+/// <see cref="Stores.SafeTsAdvancer"/>.
 /// </para>
 /// </summary>
 /// <param name="random">
@@ -85,7 +85,7 @@ internal sealed class PeerReads(
     public ReadProgress Progress { get; } = new(replica.Self);
 
     public static bool IsReplicaRead(RegionRequest request) =>
-        request is ReadRequest and not IndexRequest && request.Context.ReplicaRead;
+        request is ReadRequest and not ReadIndexOnlyRequest && request.Context.ReplicaRead;
 
     public static bool IsStaleRead(RegionRequest request) =>
         request is ReadRequest { IsOfSnapshot: true } && request.Context.StaleRead;
@@ -166,7 +166,7 @@ internal sealed class PeerReads(
                 continue;
             }
 
-            if (read is IndexRequest and not FollowerRead)
+            if (read is ReadIndexOnlyRequest and not FollowerRead)
             {
                 Pending--;
                 replica.Reply(read, null, Math.Max(state.Index, read.MinAppliedIndex));
@@ -443,7 +443,7 @@ internal sealed class PeerReads(
         Progress.Publish(replica.Region, raft.Term, raft.LeaderId, replica.AppliedIndex, isIdle);
     }
 
-    /// <inheritdoc cref="CommitTimestamps.Resolve"/>
+    /// <inheritdoc cref="CommitTsCalculator.Resolve"/>
     /// <param name="timestamp">A timestamp that PD has already issued.</param>
     /// <returns>
     /// The timestamp at or below which nothing is committed any more while this peer leads, except by transactions
@@ -455,7 +455,8 @@ internal sealed class PeerReads(
     private bool CanResolve => raft.HasAppliedInTerm && !replica.IsMerging;
 
     /// <summary>Another replica's request for a read index. It is answered with a message.</summary>
-    private sealed class FollowerRead(Message message, ulong readTs) : IndexRequest(new Context(), TimeSpan.MaxValue)
+    private sealed class FollowerRead(Message message, ulong readTs)
+        : ReadIndexOnlyRequest(new Context(), TimeSpan.MaxValue)
     {
         public Message Message => message;
 

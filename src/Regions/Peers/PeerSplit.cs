@@ -63,7 +63,7 @@ internal sealed class PeerSplit(Replica replica, RequestValidator validator, Pro
             return;
         }
 
-        if (RegionState.Split(replica.Region, splits).Error is { } invalid)
+        if (RegionTransitions.Split(replica.Region, splits).Error is { } invalid)
         {
             replica.Reply(request, RegionErrors.Other(invalid));
             return;

@@ -20,7 +20,7 @@ internal sealed class PeerStorage(Replica replica, RaftNode raft, RaftSender sen
     // The number of the sync that the truncation waits for.
     private long _syncNumber;
 
-    public LogSegments Segments { get; } = initial.Segments;
+    public LogEntryLocator Segments { get; } = initial.Segments;
 
     /// <summary>The Ready whose write is in flight. The Raft node asks for no other write meanwhile.</summary>
     public Ready? InFlight { get; private set; }
@@ -75,7 +75,7 @@ internal sealed class PeerStorage(Replica replica, RaftNode raft, RaftSender sen
 
     // ---- entries that are no longer in memory
 
-    public void ReadEntries(LogRead read)
+    public void ReadEntries(LogReadRequest read)
     {
         if (Segments.Locate(read.FirstIndex, read.LastIndex) is { } events)
             replica.Out.LogReads =
@@ -90,7 +90,7 @@ internal sealed class PeerStorage(Replica replica, RaftNode raft, RaftSender sen
     /// <param name="entries">
     /// The entries of whole journal events. A later event, which was not read, may have overwritten the last of them.
     /// </param>
-    public void ProvideEntries(LogRead read, IReadOnlyList<Entry> entries) =>
+    public void ProvideEntries(LogReadRequest read, IReadOnlyList<Entry> entries) =>
         raft.ProvideEntries(read, [.. entries.TakeWhile((e, i) => i == 0 || raft.TermAt(e.Index) == e.Term)]);
 
     // ---- truncation
@@ -138,7 +138,7 @@ internal sealed class PeerStorage(Replica replica, RaftNode raft, RaftSender sen
             Index = target.Index,
             Term = target.Term,
         };
-        replica.Out.Truncate = new TruncateTask(snapshot, sequenceNr);
+        replica.Out.Truncate = new TruncateLogTask(snapshot, sequenceNr);
     }
 
     /// <summary>Records that the journal has executed <see cref="PeerOutput.Truncate"/>.</summary>

@@ -98,7 +98,7 @@ internal sealed class Proposer(Replica replica, RaftNode raft, TxnScheduler sche
 
     /// <summary>Proposes to ingest the files of an upload, which this peer must have.</summary>
     /// <param name="ingestion">What watchers are told; null if an import has fenced the region.</param>
-    public ProposeResult ProposeIngestion(UploadRequest request, ImportedFiles files, RangeDeletion? ingestion)
+    public ProposeResult ProposeIngestion(SstUploadRequest request, ImportedFiles files, RangeDeletion? ingestion)
     {
         scheduler.NoteUnknownWrites(request.CommitTs);
         var command = new AdminRequest { CmdType = AdminCmdType.IngestFiles, Ingestion = ingestion };
@@ -113,7 +113,7 @@ internal sealed class Proposer(Replica replica, RaftNode raft, TxnScheduler sche
     public void ProposeConfChange(ChangePeersRequest? request, ChangePeerV2Request changes)
     {
         var command = new AdminRequest { CmdType = AdminCmdType.ChangePeerV2, ChangePeerV2 = changes };
-        var result = raft.ProposeConfChange(RegionState.ToConfChange(changes), 0, replica.Encode(command));
+        var result = raft.ProposeConfChange(RegionTransitions.ToConfChange(changes), 0, replica.Encode(command));
         Track(result, request is null ? [] : [request], 0);
     }
 

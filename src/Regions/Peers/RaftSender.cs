@@ -4,14 +4,15 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>Addresses the messages of a peer's Raft node to other stores, and adds them to the output.</summary>
-internal sealed class RaftSender(Replica replica, RaftNode raft, OutgoingSnapshots snapshots, LogSegments segments)
+internal sealed class RaftSender(Replica replica, RaftNode raft, OutgoingSnapshots snapshots, LogEntryLocator segments)
 {
     /// <summary>The senders of earlier messages, by peer id. An uninitialised peer knows no other peers.</summary>
     private readonly Dictionary<ulong, MetaPeer> _peersSeen = [];
 
     public void Remember(MetaPeer sender) => _peersSeen[sender.Id] = sender;
 
-    public MetaPeer? Find(ulong id) => RegionState.FindPeer(replica.Region, id) ?? _peersSeen.GetValueOrDefault(id);
+    public MetaPeer? Find(ulong id) =>
+        RegionTransitions.FindPeer(replica.Region, id) ?? _peersSeen.GetValueOrDefault(id);
 
     public void Send(Message message)
     {

@@ -14,7 +14,7 @@ internal static class ReadExecutor
         ReadTask task,
         IDataSnapshot snapshot,
         MonotonicClock clock,
-        IRegionEvents events
+        IRegionEventListener events
     )
     {
         try
@@ -70,10 +70,10 @@ internal static class ReadExecutor
     }
 
     public static PeerMessage.Decided Execute(
-        IReadOnlyList<DecisionTask> tasks,
+        IReadOnlyList<EvaluateCommandTask> tasks,
         IDataSnapshot snapshot,
         MonotonicClock clock,
-        IRegionEvents events
+        IRegionEventListener events
     )
     {
         var decided = new (LatchedRequest, Exception?)[tasks.Count];
@@ -83,10 +83,10 @@ internal static class ReadExecutor
     }
 
     private static Exception? TryDecide(
-        DecisionTask task,
+        EvaluateCommandTask task,
         IDataSnapshot snapshot,
         MonotonicClock clock,
-        IRegionEvents events
+        IRegionEventListener events
     )
     {
         try

@@ -40,7 +40,7 @@ internal sealed class Replica(PeerConfig config, RaftNode raft, PeerInitialState
     public bool IsInitialized => Region.Peers.Count > 0;
 
     /// <summary>The region's leader; null if none is known.</summary>
-    public MetaPeer? Leader => raft.LeaderId == 0 ? null : RegionState.FindPeer(Region, raft.LeaderId);
+    public MetaPeer? Leader => raft.LeaderId == 0 ? null : RegionTransitions.FindPeer(Region, raft.LeaderId);
 
     public string RegionName => MetaRegion.Describe(Region.Id);
 
@@ -57,7 +57,7 @@ internal sealed class Replica(PeerConfig config, RaftNode raft, PeerInitialState
     }
 
     public void Reply(RegionRequest request, Error? error, object? result = null) =>
-        Out.Replies.Add(new PeerReply(request, error, result));
+        Out.Replies.Add(new PendingReply(request, error, result));
 
     /// <summary>Returns the context for a request that the store makes on its own.</summary>
     public Protocol.Kvrpcpb.Context CurrentContext() =>
@@ -76,7 +76,7 @@ internal sealed class Replica(PeerConfig config, RaftNode raft, PeerInitialState
             RegionEpoch = Region.RegionEpoch,
             Term = raft.Term,
             // During a flashback the region accepts only the flashback's own commands, so this is one of them.
-            Flags = Region.IsInFlashback ? RegionState.FlashbackFlag : 0,
+            Flags = Region.IsInFlashback ? RegionTransitions.FlashbackFlag : 0,
         };
 
     public ByteString Encode(AdminRequest command) =>

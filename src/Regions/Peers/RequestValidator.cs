@@ -67,7 +67,7 @@ internal sealed class RequestValidator(Replica replica, RaftNode raft)
         {
             WriteRequest write => write.IsImport || write.Mutations.Any(m => m.Put is not null),
             LatchedRequest { AddsData: var adds } => adds,
-            SplitRequest or UploadRequest => true,
+            SplitRequest or SstUploadRequest => true,
             _ => false,
         };
 

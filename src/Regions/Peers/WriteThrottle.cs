@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Peers;
 /// backpressure to its sender, whereas a refused one is sent again. So a write is refused only if it has waited too
 /// long. All other requests pass.
 /// </summary>
-internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals, StorePressure store)
+internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals, StoreWritePressure store)
 {
     /// <summary>Requests that have had no effect yet. The gateway limits their size.</summary>
     private readonly Queue<Waiting> _waiting = new();

@@ -29,7 +29,7 @@ internal sealed class LeaderLockCache
     /// Records the locks that a step writes or deletes. The step is certain to be applied, and its keys are still
     /// latched.
     /// </summary>
-    public void Record(LatchedStep.Write written)
+    public void Record(LatchedDecision.Write written)
     {
         foreach (var key in written.Unlocked)
             _locks.Remove(key);

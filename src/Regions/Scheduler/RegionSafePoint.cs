@@ -23,7 +23,7 @@ internal sealed class RegionSafePoint
         if (_safePoint <= region.GcSafePoint)
             return region;
         if (_lastCopy.Original != (object)region || _lastCopy.Copy!.GcSafePoint != _safePoint)
-            _lastCopy = (region, RegionState.WithSafePoint(region, _safePoint));
+            _lastCopy = (region, RegionTransitions.WithSafePoint(region, _safePoint));
         return _lastCopy.Copy!;
     }
 }

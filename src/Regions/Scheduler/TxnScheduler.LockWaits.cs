@@ -11,7 +11,7 @@ namespace TiKvActors.Regions.Scheduler;
 /// </summary>
 internal sealed partial class TxnScheduler
 {
-    private readonly LockWaits _lockWaits = new();
+    private readonly LockWaitQueues _lockWaits = new();
 
     // Requests that were woken and have not decided again yet, with their earlier wait.
     private readonly Dictionary<LatchedRequest, LockWaiter> _woken = new(ReferenceEqualityComparer.Instance);
@@ -27,7 +27,7 @@ internal sealed partial class TxnScheduler
 
     public long LockWaitsBegun => _lockWaits.Begun;
 
-    private void WaitForLock(LatchedRequest request, LatchedStep.Wait wait, TimeSpan now)
+    private void WaitForLock(LatchedRequest request, LatchedDecision.Wait wait, TimeSpan now)
     {
         request.Timeline?.Enter(RequestStage.LockWait);
         // The request was woken, but another transaction has locked the key first. The time that it has already waited

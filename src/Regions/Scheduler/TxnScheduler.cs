@@ -23,7 +23,7 @@ namespace TiKvActors.Regions.Scheduler;
 /// <see cref="Peer"/>, it is pure and deterministic. Not thread-safe.
 /// </para>
 /// </summary>
-internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig config, StoreResources store)
+internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig config, SharedPeerResources store)
 {
     private static readonly string _writeFamily = ColumnFamilies.NameOf(ColumnFamily.Write);
     private static readonly string _lockFamily = ColumnFamilies.NameOf(ColumnFamily.Lock);
@@ -35,11 +35,11 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
 
     private readonly LeaderLockCache _ownLocks = new();
     private readonly InMemoryPessimisticLocks _memoryLocks = new(config, store.LockMemory);
-    private readonly CommitTimestamps _timestamps = new(config, store.ProposedWrites);
-    private readonly TimestampWaits _timestampWaits = new(config.TimestampWaitLimit);
+    private readonly CommitTsCalculator _timestamps = new(config, store.ProposedWrites);
+    private readonly TsoWaitQueue _timestampWaits = new(config.TimestampWaitLimit);
     private readonly RegionSafePoint _safePoint = new();
     private readonly PendingRangeDeletions _rangeDeletions = new();
-    private TxnOutput? _output;
+    private TxnSchedulerOutput? _output;
 
     /// <summary>The last entry that ingests rows into the unfenced region; 0 once it is applied.</summary>
     private ulong _ingestionIndex;
@@ -52,7 +52,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         /// <summary>The region's last import when the keys were read.</summary>
         public ulong ImportId { get; set; }
 
-        public LatchedStep.Write? Proposed { get; set; }
+        public LatchedDecision.Write? Proposed { get; set; }
 
         /// <summary>Keys whose locks the step deletes.</summary>
         public IReadOnlyList<ByteString> Unlocked { get; set; } = [];
@@ -77,9 +77,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
 
     public bool HasOutput => _output is not null;
 
-    private TxnOutput Out => _output ??= new TxnOutput();
+    private TxnSchedulerOutput Out => _output ??= new TxnSchedulerOutput();
 
-    internal TxnOutput? TakeOutput()
+    internal TxnSchedulerOutput? TakeOutput()
     {
         var output = _output;
         _output = null;
@@ -113,14 +113,14 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// Returns the task to decide a request on a snapshot that is taken now. Its keys are latched and its read index is
     /// applied.
     /// </summary>
-    public DecisionTask Prepare(LatchedRequest request)
+    public EvaluateCommandTask Prepare(LatchedRequest request)
     {
         // The reader doesn't touch the timeline, because this peer may answer the request meanwhile.
         request.Timeline?.Enter(RequestStage.Read);
         request.InMemoryPessimisticLocks = _memoryLocks.In(region.Term);
         request.RecentWriteFilter = _timestamps.KnownWritesIn(region.Term);
         request.KnownLocks = _ownLocks.Of(request.Keys);
-        return new DecisionTask(request, RegionWithSafePoint);
+        return new EvaluateCommandTask(request, RegionWithSafePoint);
     }
 
     /// <summary>
@@ -153,16 +153,16 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
 
         switch (request.Conclude(highestReadTs))
         {
-            case LatchedStep.Write { Mutations.Count: 0 }:
+            case LatchedDecision.Write { Mutations.Count: 0 }:
                 EndStep(request, null);
                 break;
-            case LatchedStep.Write write:
+            case LatchedDecision.Write write:
                 ProposeStep(request, state, write);
                 break;
-            case LatchedStep.Wait wait:
+            case LatchedDecision.Wait wait:
                 WaitForLock(request, wait, now);
                 break;
-            case LatchedStep.SetFlashback flashback:
+            case LatchedDecision.SetFlashback flashback:
                 region.ProposeOpenBatch();
                 region.Propose(request, FlashbackCommand(flashback.StartTs), state.Term);
                 break;
@@ -196,7 +196,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     public void DecisionFailed(LatchedRequest request, string reason) =>
         EndRequest(request, null, new ReadFailure(reason));
 
-    private void ProposeStep(LatchedRequest request, LatchedState state, LatchedStep.Write write)
+    private void ProposeStep(LatchedRequest request, LatchedState state, LatchedDecision.Write write)
     {
         if (
             (request.CheckKeys(region.Region) ?? request.CheckOpen(region.Region) ?? CheckNoImportSince(state)) is
@@ -266,7 +266,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         }
     }
 
-    /// <inheritdoc cref="CommitTimestamps.NoteUnknownWrites"/>
+    /// <inheritdoc cref="CommitTsCalculator.NoteUnknownWrites"/>
     public void NoteUnknownWrites(ulong commitTs) => _timestamps.NoteUnknownWrites(commitTs);
 
     /// <summary>
@@ -292,7 +292,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     public void NoteIngestion(ulong index) => _ingestionIndex = index;
 
     /// <returns>False if the step has to be proposed.</returns>
-    private bool KeepInMemory(LatchedStep.Write write) =>
+    private bool KeepInMemory(LatchedDecision.Write write) =>
         write.Pessimistic.Count > 0
         && !region.IsSplitting
         && !region.IsTransferring
@@ -405,7 +405,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// proposed after it.
     /// </summary>
     /// <returns>
-    /// True if the write now waits. Completes with <see cref="IReplicatedRegion.Write(WriteRequest)"/>.
+    /// True if the write now waits. Completes with <see cref="ITxnSchedulerHost.Write(WriteRequest)"/>.
     /// </returns>
     public bool WaitsForLatch(WriteRequest write)
     {
@@ -571,7 +571,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// <summary>Makes this leader choose only commit timestamps above <paramref name="timestamp"/>.</summary>
     public void CommitAbove(ulong timestamp) => _timestamps.NoteRead(timestamp);
 
-    /// <inheritdoc cref="CommitTimestamps.Resolve"/>
+    /// <inheritdoc cref="CommitTsCalculator.Resolve"/>
     public ulong? Resolve(ulong timestamp) =>
         _rangeDeletions.IsEmpty && _ingestionIndex == 0 ? _timestamps.Resolve(timestamp) : null;
 

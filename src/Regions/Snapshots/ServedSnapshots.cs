@@ -21,7 +21,7 @@ internal sealed class ServedSnapshots<TPeer>(
     ulong clusterId,
     ulong storeId,
     Action<TPeer, object> tell,
-    IRegionEvents events
+    IRegionEventListener events
 ) : IDisposable
 {
     private sealed class Offer(RegionSnapshotReader reader, TPeer peer, TimeSpan now)

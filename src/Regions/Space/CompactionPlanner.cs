@@ -41,7 +41,7 @@ internal sealed class CompactionPlanner
     /// </param>
     public void Update(
         IEnumerable<Region> regions,
-        IReadOnlyDictionary<ulong, RowChanges> changes,
+        IReadOnlyDictionary<ulong, RowWriteCounts> changes,
         IEnumerable<DeletedRange> deleted
     )
     {

@@ -14,7 +14,7 @@ internal interface ISpaceReclaimerHost
     /// </summary>
     IReadOnlyList<Region>? Regions { get; }
 
-    RegionChanges Changes { get; }
+    RegionWriteTracker Changes { get; }
 
     /// <summary>The expired values that may be dropped now.</summary>
     ExpiryRule Expiry { get; }

@@ -42,7 +42,7 @@ internal static class SavedSizeScans
         };
         range.OnScanned(sizeScan, then);
         var stored = new RangeSize(now.StoredBytes - then.StoredBytes, now.StoredRows - then.StoredRows);
-        range.Written(new RowChanges(stored, now.DeletedRows - then.DeletedRows));
+        range.Written(new RowWriteCounts(stored, now.DeletedRows - then.DeletedRows));
     }
 
     /// <summary>Saves the size scan of a region, without a sync: one that is lost is only repeated.</summary>

@@ -32,7 +32,7 @@ internal sealed class SpaceRange(ulong regionId, ulong version, ByteString start
     private const long SmallBytes = 1 << 20;
 
     // What has happened since the last size scan.
-    private RowChanges _changes;
+    private RowWriteCounts _changes;
     private long _recentBytes;
     private long _deletedBytes;
     private bool _hasDeletedRange;
@@ -91,7 +91,7 @@ internal sealed class SpaceRange(ulong regionId, ulong version, ByteString start
     public static bool HasQuiesced(long recentBytes, long waitingBytes) => recentBytes * 10 <= waitingBytes;
 
     /// <summary>Records the writes of the last round. Called in every round.</summary>
-    public void Written(RowChanges changes)
+    public void Written(RowWriteCounts changes)
     {
         _changes += changes;
         _recentBytes = changes.Stored.Bytes;

@@ -125,7 +125,7 @@ internal sealed class RegionSizeTracker(SplitSettings settings)
 
     private bool IsTooLarge(RangeSize size) => size.Bytes >= settings.Bytes || size.Rows >= settings.Rows;
 
-    public void Measured(RegionMeasured result, TimeSpan now)
+    public void Measured(SplitCheckResult result, TimeSpan now)
     {
         var wasSearch = _running == SizeCheckKind.Search;
         _running = SizeCheckKind.None;

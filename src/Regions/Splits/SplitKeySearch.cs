@@ -18,7 +18,7 @@ internal static class SplitKeySearch
     private const int CandidatesPerPart = 16;
 
     /// <param name="isTransactional">Returns whether the key of a row is transactional. Otherwise it is raw.</param>
-    public static RegionMeasured Run(
+    public static SplitCheckResult Run(
         IDataSnapshot snapshot,
         Region region,
         SplitSettings settings,
@@ -58,7 +58,7 @@ internal static class SplitKeySearch
         }
 
         var isTooLarge = size.Bytes >= settings.Bytes || size.Rows >= settings.Rows;
-        return new RegionMeasured(
+        return new SplitCheckResult(
             region.RegionEpoch.Version,
             size,
             IsExact: true,

@@ -23,7 +23,7 @@ namespace TiKvActors.Regions.Stores;
 /// </param>
 /// <param name="flushGathered">Schedules a call of <see cref="WriteGathered"/> after the batching delay.</param>
 /// <param name="hash">
-/// Calls <see cref="ReplicaHashes.Begin"/> immediately, and runs its job for the peer. Null: nothing is hashed.
+/// Calls <see cref="ReplicaHasher.Begin"/> immediately, and runs its job for the peer. Null: nothing is hashed.
 /// </param>
 internal sealed class EntryApplier<TPeer>(
     IDataEngine engine,
@@ -31,7 +31,7 @@ internal sealed class EntryApplier<TPeer>(
     Action<TPeer, object> tell,
     Action flushLater,
     Action flushGathered,
-    IRegionEvents events,
+    IRegionEventListener events,
     Action<TPeer, ApplyEffect.HashWanted>? hash = null,
     IChangeSink? changes = null
 ) : IDisposable

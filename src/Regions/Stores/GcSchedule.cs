@@ -49,7 +49,9 @@ internal sealed class GcSchedule(LeadershipTable leaderships, Func<ulong, RaftAp
     /// </summary>
     public int PageRecords => IsBehind ? LargePage : CollectGarbage.SmallPage;
 
-    /// <summary>How much the store must slow its writers down: see <see cref="StorePressure.OfGarbage"/>.</summary>
+    /// <summary>
+    /// How much the store must slow its writers down: see <see cref="StoreWritePressure.OfGarbage"/>.
+    /// </summary>
     public double Pressure => HasFinished ? 0 : _pressureTenths / 10.0;
 
     private bool HasFinished => _due.Count + _walks.Count == 0;

@@ -46,6 +46,6 @@ internal sealed class RegionGcScan(ulong regionId, ulong safePoint, ulong applie
             BeganAt = appliedIndex,
             Remaining = _remaining,
         };
-        return new PeerMessage.SubmitInternal(context => new FinishGcRequest(context, result));
+        return new PeerMessage.SubmitInternal(context => new RecordGcRequest(context, result));
     }
 }

@@ -14,12 +14,12 @@ internal interface IStoreHost<TPeer>
 {
     TimeSpan Now { get; }
 
-    IRegionEvents Events { get; }
+    IRegionEventListener Events { get; }
 
     /// <summary>
     /// Starts an incarnation. <see cref="StorePeers{TPeer}.Stopped"/> is called when it has stopped for any reason.
     /// </summary>
-    TPeer Start(PeerStart start);
+    TPeer Start(StoredPeerState start);
 
     void Stop(TPeer peer);
 
@@ -32,7 +32,7 @@ internal interface IStoreHost<TPeer>
     void UnregisterApplier(ulong regionId);
 
     /// <summary>
-    /// Runs <see cref="PeerStates.ReadFailedPeer"/> on a thread that may read the disk.
+    /// Runs <see cref="PeerStateLoader.ReadFailedPeer"/> on a thread that may read the disk.
     /// <see cref="StorePeers{TPeer}.StateRead"/> is called with the result. If reading fails, the store fails.
     /// </summary>
     /// <param name="known">Regions that have a peer, or will have one again.</param>
@@ -42,7 +42,7 @@ internal interface IStoreHost<TPeer>
     /// Calls <see cref="StorePeers{TPeer}.Restart"/> after the back-off. A later call for the same region replaces an
     /// earlier one.
     /// </summary>
-    void RestartLater(PeerStart start, TimeSpan backoff);
+    void RestartLater(StoredPeerState start, TimeSpan backoff);
 
     /// <summary>Sends <see cref="PeerMessage.MergedAway"/> to the peer.</summary>
     void EndMerged(TPeer peer);
@@ -59,7 +59,7 @@ internal interface IStoreHost<TPeer>
 internal sealed class StorePeers<TPeer>(
     IStoreHost<TPeer> host,
     IDataEngine engine,
-    RegionRanges ranges,
+    RangeOwnership ranges,
     StoreSettings settings,
     ulong storeId
 )
@@ -75,7 +75,7 @@ internal sealed class StorePeers<TPeer>(
         public bool IsDestroyed { get; set; }
 
         /// <summary>The incarnation to start when this one has stopped; null if none.</summary>
-        public PeerStart? Successor { get; set; }
+        public StoredPeerState? Successor { get; set; }
     }
 
     private readonly Dictionary<ulong, Entry> _peers = [];
@@ -101,7 +101,7 @@ internal sealed class StorePeers<TPeer>(
     public TPeer? Find(ulong regionId) => _peers.GetValueOrDefault(regionId)?.Peer;
 
     /// <summary>Starts the peers that were found on disk when the store was opened.</summary>
-    public void Load(StoreStates states)
+    public void Load(LoadedPeerStates states)
     {
         foreach (var (id, region) in states.Tombstones)
             _tombstones[id] = region;
@@ -127,7 +127,7 @@ internal sealed class StorePeers<TPeer>(
         && _expected.Add(region.Id);
 
     /// <param name="start">The start of the peer; null if the region was already here.</param>
-    public void FirstWritten(ulong regionId, PeerStart? start)
+    public void FirstWritten(ulong regionId, StoredPeerState? start)
     {
         if (start is not null)
         {
@@ -139,12 +139,12 @@ internal sealed class StorePeers<TPeer>(
         ranges.CancelReservation(regionId);
     }
 
-    public void Start(PeerStart start)
+    public void Start(StoredPeerState start)
     {
         engine.FailPoints.Hit(StoreFailPoints.BeforePeerStart);
         // A peer that starts from a tombstone has to finish its destruction. Until then it keeps its range, unless its
         // region was merged.
-        if (start.State is { } state && !RegionState.IsMerged(state))
+        if (start.State is { } state && !RegionTransitions.IsMerged(state))
             ranges.Own(state.Region);
         var peer = host.Start(start);
         _expected.Remove(start.RegionId);
@@ -153,7 +153,7 @@ internal sealed class StorePeers<TPeer>(
     }
 
     /// <summary>Starts the next incarnation of a failed peer, once the back-off has passed.</summary>
-    public void Restart(PeerStart start)
+    public void Restart(StoredPeerState start)
     {
         // A split may have started its peer meanwhile.
         if (!_expected.Contains(start.RegionId))
@@ -191,11 +191,11 @@ internal sealed class StorePeers<TPeer>(
         {
             engine.FailPoints.Hit(StoreFailPoints.BeforePartStart);
             var self = region.Peers.First(p => p.StoreId == storeId);
-            var start = new PeerStart(
+            var start = new StoredPeerState(
                 region.Id,
                 self,
                 new RegionLocalState { State = PeerState.Normal, Region = region },
-                RegionState.InitialApplyState(),
+                RegionTransitions.InitialApplyState(),
                 Campaign: campaign
             );
             if (!_peers.TryGetValue(region.Id, out var earlier))
@@ -242,7 +242,7 @@ internal sealed class StorePeers<TPeer>(
             ToPeer = message.FromPeer,
             RegionEpoch = last.RegionEpoch,
         };
-        if (RegionState.FindPeer(last, message.FromPeer.Id) is null)
+        if (RegionTransitions.FindPeer(last, message.FromPeer.Id) is null)
             response.IsTombstone = true;
         else
             response.Merge = new MergeMessage { Step = MergeStep.MergeCommitted, Index = preparedAt };
@@ -284,7 +284,7 @@ internal sealed class StorePeers<TPeer>(
         }
 
         engine.FailPoints.Hit(StoreFailPoints.BeforePeerCreation);
-        Start(new PeerStart(message.RegionId, message.ToPeer));
+        Start(new StoredPeerState(message.RegionId, message.ToPeer));
         host.Deliver(_peers[message.RegionId].Peer, message);
     }
 
@@ -344,7 +344,7 @@ internal sealed class StorePeers<TPeer>(
         // failure is handled. Regions that were merged into the parent pass their ranges on in the same step.
         var changed = parts.Count + read.Merged.Count > 0;
         var parent =
-            changed && _expected.Contains(read.RegionId) && !RegionState.IsMerged(read.Start?.State)
+            changed && _expected.Contains(read.RegionId) && !RegionTransitions.IsMerged(read.Start?.State)
                 ? read.Start?.State?.Region
                 : null;
         var merged = parent is null ? [] : read.Merged.Select(m => m.Region.Id);
@@ -378,7 +378,7 @@ internal sealed class StorePeers<TPeer>(
         }
     }
 
-    private TimeSpan NextBackoff(PeerStart start)
+    private TimeSpan NextBackoff(StoredPeerState start)
     {
         var now = host.Now;
         var max = settings.PeerRestartBackoffMax;

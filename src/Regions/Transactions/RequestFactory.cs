@@ -170,7 +170,7 @@ internal sealed class RequestFactory(
                     (m, keys) => keys.CheckRange(m.StartKey, m.EndKey),
                     (m, at) => CreateRangeDeletion(m, m.StartKey, m.EndKey, at)
                 ),
-                .. TxnCommands.Requests.Select(Command),
+                .. TxnCommandFactory.Requests.Select(Command),
                 Of<SplitRegionRequest>(KeyKind.Unknown, CheckSplit, (m, at) =>
                     new RawSplit(m, SplitKeys(m, at.Scope.Mode), at.Deadline, at.Scope)
                 ),
@@ -210,21 +210,22 @@ internal sealed class RequestFactory(
             (message, at) => (create((T)message, at), null)
         );
 
-    private static Handler Raw<T>(Func<T, RawKeys, string?> check, Func<T, Arrival, RegionRequest> create)
+    private static Handler Raw<T>(Func<T, RawRequestValidator, string?> check, Func<T, Arrival, RegionRequest> create)
         where T : IRegionRequest =>
         Of(
             KeyKind.Raw,
-            (message, mode) => RawKeys.CheckMode(message.Context, mode) ?? check(message, new RawKeys(mode)),
+            (message, mode) =>
+                RawRequestValidator.CheckMode(message.Context, mode) ?? check(message, new RawRequestValidator(mode)),
             create
         );
 
-    private static Handler Txn<T>(Func<T, TxnKeys, string?> check, Func<T, Arrival, RegionRequest> create)
+    private static Handler Txn<T>(Func<T, TxnKeyValidator, string?> check, Func<T, Arrival, RegionRequest> create)
         where T : IRegionRequest =>
         Of(
             KeyKind.Transactional,
             (message, mode) =>
             {
-                var keys = new TxnKeys(message.Context, mode);
+                var keys = new TxnKeyValidator(message.Context, mode);
                 return keys.CheckMode() ?? check(message, keys);
             },
             create
@@ -235,15 +236,15 @@ internal sealed class RequestFactory(
         new(
             message,
             KeyKind.Transactional,
-            (m, mode) => CheckCommand(m, new TxnKeys(m.Context, mode)),
+            (m, mode) => CheckCommand(m, new TxnKeyValidator(m.Context, mode)),
             (m, at) =>
             {
-                var (command, refusal) = TxnCommands.Create(m, KeysOf(m, at).CheckEntry);
+                var (command, refusal) = TxnCommandFactory.Create(m, KeysOf(m, at).CheckEntry);
                 return (command is null ? null : new TxnRequest(m, command, at.Deadline, at.Scope), refusal);
             }
         );
 
-    private static string? CheckCommand(IRegionRequest message, TxnKeys keys) =>
+    private static string? CheckCommand(IRegionRequest message, TxnKeyValidator keys) =>
         keys.CheckMode()
         ?? message switch
         {
@@ -314,7 +315,7 @@ internal sealed class RequestFactory(
     private static RawWrite Write(IRegionRequest message, IMessage success, Arrival at, Request[] mutations) =>
         new(message, success, at.Deadline, at.Scope, mutations);
 
-    private static TxnKeys KeysOf(IRegionRequest message, Arrival at) => new(message.Context, at.Scope.Mode);
+    private static TxnKeyValidator KeysOf(IRegionRequest message, Arrival at) => new(message.Context, at.Scope.Mode);
 
     /// <summary>If the range also contains data of another API version, that data is kept.</summary>
     private static DestroyRange CreateRangeDeletion(
@@ -339,10 +340,10 @@ internal sealed class RequestFactory(
         limit <= int.MaxValue ? null : $"scan limit {limit} is too high: the maximum is {int.MaxValue}";
 
     /// <summary>The start of a reverse scan is its upper bound.</summary>
-    private static string? CheckScan(ByteString start, ByteString end, bool isReverse, RawKeys keys) =>
+    private static string? CheckScan(ByteString start, ByteString end, bool isReverse, RawRequestValidator keys) =>
         isReverse ? keys.CheckRange(end, start) : keys.CheckRange(start, end);
 
-    private static string? CheckBatch(RawBatchPutRequest request, RawKeys keys)
+    private static string? CheckBatch(RawBatchPutRequest request, RawRequestValidator keys)
     {
         if (request.Pairs.Count == 0)
             return "a batch put needs at least one pair";
@@ -392,14 +393,14 @@ internal sealed class RequestFactory(
     private static string? CheckSplit(SplitRegionRequest request, APIVersion mode)
     {
         var refusal = request.IsRawKv
-            ? RawKeys.CheckMode(request.Context, mode)
-            : new TxnKeys(request.Context, mode).CheckMode();
+            ? RawRequestValidator.CheckMode(request.Context, mode)
+            : new TxnKeyValidator(request.Context, mode).CheckMode();
         if (refusal is not null)
             return refusal;
         var keys = request.AllKeys;
         if (keys.Count == 0)
             return "a split needs at least one key";
-        var raw = new RawKeys(mode);
+        var raw = new RawRequestValidator(mode);
         return First(keys, k => request.IsRawKv ? raw.CheckKey(k) : RequestLimits.CheckKey(k.Span));
     }
 

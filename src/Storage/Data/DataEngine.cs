@@ -46,8 +46,8 @@ internal sealed partial class DataEngine : IDataEngine
         var families = ColumnFamilies.Physical;
         // After a power failure the unsynced end of the log may be torn. Everything before it is a consistent state,
         // and the peers apply the rest again from the Raft log. If a synced part is missing, the watermark notices.
-        LogDamage = WriteAheadLog.CutAtDamage(path);
-        WriteAheadLog.CreateIfMissing(path);
+        LogDamage = WalVerifier.CutAtDamage(path);
+        WalVerifier.CreateIfMissing(path);
         var databaseOptions = EngineOptions
             .Database(settings)
             .SetWalRecoveryMode(Recovery.PointInTime)
@@ -95,7 +95,7 @@ internal sealed partial class DataEngine : IDataEngine
             databaseOptions,
             [.. families.Select(f => (ColumnFamilies.NameOf(f), Handle(f)))]
         );
-        Backlog = new EngineBacklog(path, Counters);
+        Backlog = new CompactionBacklog(path, Counters);
         Space = new SstGarbageScanner(this, expiry);
         Pins = new PinnedSnapshots(this, options.Time);
     }
@@ -138,7 +138,7 @@ internal sealed partial class DataEngine : IDataEngine
     /// <summary>
     /// Describes the first damage in the log when it was opened; null if the whole log could be read.
     /// </summary>
-    internal LogDamage? LogDamage { get; }
+    internal WalDamage? LogDamage { get; }
 
     public FailPoints FailPoints { get; }
 
@@ -232,7 +232,7 @@ internal sealed partial class DataEngine : IDataEngine
 
     internal EngineRefCount Gate => _gate;
 
-    internal EngineBacklog Backlog { get; }
+    internal CompactionBacklog Backlog { get; }
 
     /// <inheritdoc cref="EngineWatchdog.Restart"/>
     internal void RestartTimeouts() => _watch.Restart();

@@ -45,7 +45,7 @@ internal sealed record SizeScanResult
 }
 
 /// <summary>Counts live rows by their size and by their expiry.</summary>
-internal sealed class LiveRows
+internal sealed class LiveRowHistogram
 {
     /// <summary>Expiries are rounded up to this many milliseconds, so that there are few of them.</summary>
     private const long ExpiryStep = 4_000;

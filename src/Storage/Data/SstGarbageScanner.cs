@@ -68,7 +68,7 @@ internal sealed class SstGarbageScanner(DataEngine engine, ExpiryFilter filter)
         CancellationToken cancellationToken
     )
     {
-        var live = new LiveRows();
+        var live = new LiveRowHistogram();
         var rule = Expiry;
         long fileBytes = 0,
             garbage = 0;

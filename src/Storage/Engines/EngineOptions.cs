@@ -14,7 +14,7 @@ internal static class EngineOptions
     private const int BloomBitsPerKey = 10;
 
     // Where RocksDB begins to stall writes. That also delays commits and Raft, so these are above RocksDB's defaults,
-    // and the store slows new data down well before (EngineBacklog).
+    // and the store slows new data down well before (CompactionBacklog).
     public const int StallLevel0Files = 36;
     public const long StallPendingBytes = 256L << 30;
 
@@ -161,7 +161,7 @@ internal static class EngineOptions
     {
         // RocksDB would create the directory readable for all users, as it does with its files.
         DurableFile.CreatePrivateDirectory(path);
-        WriteAheadLog.CheckManifest(path);
+        WalVerifier.CheckManifest(path);
         ManifestTruncationDetector.Check(path);
         SyncWatermark.Check(options, path, familyOptions);
         var descriptors = new RocksDbSharp.ColumnFamilies(familyOptions);

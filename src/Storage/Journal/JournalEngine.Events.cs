@@ -38,7 +38,7 @@ internal sealed partial class JournalEngine
             iterator.Next()
         )
         {
-            var stored = JournalRecords.DecodeEvent(_path, iterator.GetKeySpan(), iterator.GetValueSpan());
+            var stored = JournalRecordCodec.DecodeEvent(_path, iterator.GetKeySpan(), iterator.GetValueSpan());
             bytes += stored.Payload.Length;
             events.Add(stored);
         }
@@ -123,7 +123,7 @@ internal sealed partial class JournalEngine
         if (!_numbers.TryGetValue(persistenceId, out var number))
             return Task.CompletedTask;
         var highest = ReadHighestSequenceNr(persistenceId);
-        var head = new JournalHead(highest, Math.Min(toSequenceNr, highest));
+        var head = new JournalSequenceBounds(highest, Math.Min(toSequenceNr, highest));
         using (_gate.EnterScope())
         {
             if (head.DeletedTo <= HeadOf(number).DeletedTo)
@@ -141,7 +141,7 @@ internal sealed partial class JournalEngine
                     return;
                 var merged = s.Engine._heads.AddOrUpdate(s.number, s.head, (_, known) => known.Merge(s.head));
                 batch.DeleteRange(Keys.Event(s.number, 0), Keys.Event(s.number, merged.DeletedTo + 1));
-                batch.Put(Keys.Head(s.number), JournalRecords.Encode(merged));
+                batch.Put(Keys.Head(s.number), JournalRecordCodec.Encode(merged));
             },
             0,
             0
@@ -158,7 +158,7 @@ internal sealed partial class JournalEngine
             return number;
         number = ++_lastNumber;
         _heads[number] = default;
-        batch.Put(Keys.PersistenceId(persistenceId), JournalRecords.EncodeNumber(number));
+        batch.Put(Keys.PersistenceId(persistenceId), JournalRecordCodec.EncodeNumber(number));
         return _numbers[persistenceId] = number;
     }
 
@@ -172,14 +172,14 @@ internal sealed partial class JournalEngine
     /// <summary>
     /// Returns the head of a persistence id's events. May read the database, so call it only inside the gate.
     /// </summary>
-    private JournalHead HeadOf(ulong number) =>
+    private JournalSequenceBounds HeadOf(ulong number) =>
         _heads.GetOrAdd(
             number,
             static (n, engine) =>
             {
                 var key = Keys.Head(n);
                 return engine._db.Get(key) is { } record
-                    ? JournalRecords.DecodeHead(engine._path, key, record)
+                    ? JournalRecordCodec.DecodeHead(engine._path, key, record)
                     : default;
             },
             this

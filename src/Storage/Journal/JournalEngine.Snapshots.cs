@@ -80,7 +80,7 @@ internal sealed partial class JournalEngine
             maxSequenceNr == long.MaxValue ? Keys.Snapshot(number + 1, 0) : Keys.Snapshot(number, maxSequenceNr + 1)
         );
         for (iterator.SeekToLast(); iterator.ValidOrThrow(); iterator.Prev())
-            snapshots.Add(JournalRecords.DecodeSnapshot(_path, iterator.GetKeySpan(), iterator.GetValueSpan()));
+            snapshots.Add(JournalRecordCodec.DecodeSnapshot(_path, iterator.GetKeySpan(), iterator.GetValueSpan()));
         return snapshots;
     }
 }

@@ -34,7 +34,7 @@ internal sealed partial class JournalEngine
 
     // Ids are registered under the lock of the group commit, in the batch of the id's first record. Reads need no lock.
     private readonly ConcurrentDictionary<string, ulong> _numbers = new();
-    private readonly ConcurrentDictionary<ulong, JournalHead> _heads = new();
+    private readonly ConcurrentDictionary<ulong, JournalSequenceBounds> _heads = new();
     private ulong _lastNumber;
 
     /// <summary>The numbers of the ids that were purged, and whose events may still be in SST files.</summary>
@@ -48,7 +48,7 @@ internal sealed partial class JournalEngine
         var settings = options.Settings.Raft;
         // Every write was synced, so only the last record can be torn. Damage before it is an error, and must not be
         // taken for the end of the log.
-        LogDamage = WriteAheadLog.CutTornEnd(path);
+        LogDamage = WalVerifier.CutTornEnd(path);
         var databaseOptions = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.AbsoluteConsistency);
         // An event belongs right after the last one of its persistence id, so the write buffer need not search for its
         // place.
@@ -70,7 +70,7 @@ internal sealed partial class JournalEngine
         }
         Files = new EngineFiles(_db, _gate, path, [_db.GetDefaultColumnFamily()]);
         Counters = new EngineCounters(_db, _gate, databaseOptions, [("default", _db.GetDefaultColumnFamily())]);
-        Backlog = new EngineBacklog(path, Counters);
+        Backlog = new CompactionBacklog(path, Counters);
         ReplayChunkEvents = options.Settings.ReplayChunkEvents;
         _commits = new GroupCommit(
             $"journal {Path.GetFileName(Path.GetDirectoryName(path))}",
@@ -89,9 +89,9 @@ internal sealed partial class JournalEngine
 
     internal RocksDb Db => _db;
 
-    internal JournalHistory History { get; }
+    internal JournalIncarnations History { get; }
 
-    internal EngineBacklog Backlog { get; }
+    internal CompactionBacklog Backlog { get; }
 
     /// <summary>
     /// Completes with the first write that fails or times out. From then on every write fails. The store has to close
@@ -117,7 +117,7 @@ internal sealed partial class JournalEngine
     /// <summary>
     /// Describes the torn tail that was cut off the log when it was opened; null if the log was complete.
     /// </summary>
-    internal LogDamage? LogDamage { get; }
+    internal WalDamage? LogDamage { get; }
 
     public int ReplayChunkEvents { get; }
 
@@ -194,7 +194,7 @@ internal sealed partial class JournalEngine
         _watermark.Raise();
     }
 
-    private JournalHistory BeginIncarnation()
+    private JournalIncarnations BeginIncarnation()
     {
         var first = new JournalPosition
         {
@@ -211,7 +211,7 @@ internal sealed partial class JournalEngine
             firstWrites.Add(
                 iterator.Value(new RecordReader<JournalPosition>(_path, iterator.Key(), JournalPosition.Parser))
             );
-        return new JournalHistory(firstWrites);
+        return new JournalIncarnations(firstWrites);
     }
 
     private void LoadNumbers()
@@ -219,7 +219,7 @@ internal sealed partial class JournalEngine
         using var iterator = _db.NewRangeIterator(Keys.PersistenceIdsStart, Keys.PersistenceIdsEnd);
         for (iterator.SeekToFirst(); iterator.ValidOrThrow(); iterator.Next())
         {
-            var number = JournalRecords.DecodeNumber(_path, iterator.GetKeySpan(), iterator.GetValueSpan());
+            var number = JournalRecordCodec.DecodeNumber(_path, iterator.GetKeySpan(), iterator.GetValueSpan());
             _numbers[Keys.PersistenceIdOf(iterator.GetKeySpan())] = number;
             _lastNumber = Math.Max(_lastNumber, number);
         }

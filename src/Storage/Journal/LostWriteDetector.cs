@@ -8,7 +8,7 @@ namespace TiKvActors.Storage.Journal;
 /// journal lacks that write has forgotten votes or entries. It learns this before it handles the batch, so it never
 /// forms a majority with a node that has seen the lost write. Does no I/O. Thread-safe.
 /// </summary>
-internal sealed class LostWriteDetector(JournalHistory history, ObservedPositions saved)
+internal sealed class LostWriteDetector(JournalIncarnations history, ObservedPositions saved)
 {
     private static readonly JournalPosition _none = new();
 

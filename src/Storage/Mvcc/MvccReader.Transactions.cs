@@ -23,7 +23,7 @@ internal enum TxnRecordStatus
 /// <param name="NewerChangeTs">
 /// The commit timestamp of the next put or delete after <paramref name="Overlapped"/>; 0 if none.
 /// </param>
-internal readonly record struct TxnRecord(
+internal readonly record struct TxnCommitRecord(
     TxnRecordStatus Status,
     ulong CommitTs = 0,
     WriteRecord? Overlapped = null,
@@ -37,7 +37,7 @@ internal sealed partial class MvccReader
     /// Finds the transaction's own record of the key. Goes from the newest record back to <paramref name="startTs"/>,
     /// because there are few.
     /// </summary>
-    public TxnRecord FindTransaction(ReadOnlySpan<byte> key, ulong startTs)
+    public TxnCommitRecord FindTransaction(ReadOnlySpan<byte> key, ulong startTs)
     {
         var newerChangeTs = 0ul;
         for (
@@ -48,12 +48,12 @@ internal sealed partial class MvccReader
         {
             if (write.StartTs == startTs)
                 return write.Kind == WriteKind.Rollback
-                    ? new TxnRecord(TxnRecordStatus.RolledBack)
-                    : new TxnRecord(TxnRecordStatus.Committed, commitTs);
+                    ? new TxnCommitRecord(TxnRecordStatus.RolledBack)
+                    : new TxnCommitRecord(TxnRecordStatus.Committed, commitTs);
             if (commitTs == startTs)
                 return write.HasOverlappedRollback
-                    ? new TxnRecord(TxnRecordStatus.RolledBack)
-                    : new TxnRecord(TxnRecordStatus.Unknown, Overlapped: write, NewerChangeTs: newerChangeTs);
+                    ? new TxnCommitRecord(TxnRecordStatus.RolledBack)
+                    : new TxnCommitRecord(TxnRecordStatus.Unknown, Overlapped: write, NewerChangeTs: newerChangeTs);
             if (write.ChangesData)
                 newerChangeTs = commitTs;
         }

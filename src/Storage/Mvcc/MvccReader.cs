@@ -84,28 +84,28 @@ internal sealed partial class MvccReader(
     public CommittedWrite? SeekWrite(ReadOnlySpan<byte> key, ulong maxCommitTs) => Current(Seek(key, maxCommitTs), key);
 
     /// <summary>Returns what a reader with the given view sees of the key.</summary>
-    public SnapshotRow Read(ReadOnlySpan<byte> key, ReadView view)
+    public MvccGetResult Read(ReadOnlySpan<byte> key, ReadView view)
     {
         if (view.SeesLocks && ReadLock(key) is { } found)
         {
             switch (view.EffectOf(key, found))
             {
-                case LockEffect.Blocks:
-                    return SnapshotRow.Failed(view.ErrorOf(key, found));
-                case LockEffect.ReadThrough:
-                    return new SnapshotRow(ReadLockedValue(snapshot, key, found));
+                case LockCheckResult.Blocks:
+                    return MvccGetResult.Failed(view.ErrorOf(key, found));
+                case LockCheckResult.ReadThrough:
+                    return new MvccGetResult(ReadLockedValue(snapshot, key, found));
             }
         }
 
         var refusesNewer = view.Isolation == IsolationLevel.RccheckTs;
         var writes = Seek(key, refusesNewer ? ulong.MaxValue : view.Timestamp);
         if (!VersionSeeker.IsAt(writes, key))
-            return SnapshotRow.Nothing;
+            return MvccGetResult.Nothing;
         if (refusesNewer && MvccKeys.TimestampOf(writes.Key) > view.Timestamp)
-            return SnapshotRow.Failed(view.NewerVersionError(key, MvccKeys.TimestampOf(writes.Key)));
+            return MvccGetResult.Failed(view.NewerVersionError(key, MvccKeys.TimestampOf(writes.Key)));
         return VersionSeeker.MoveToPut(writes, key, view.Timestamp, out var put)
-            ? new SnapshotRow(ReadValue(snapshot, key, put), MvccKeys.TimestampOf(writes.Key))
-            : SnapshotRow.Nothing;
+            ? new MvccGetResult(ReadValue(snapshot, key, put), MvccKeys.TimestampOf(writes.Key))
+            : MvccGetResult.Nothing;
     }
 
     /// <summary>Returns the value that a put has written.</summary>

@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>The effect of a lock on a reader.</summary>
-internal enum LockEffect
+internal enum LockCheckResult
 {
     /// <summary>The reader ignores the lock and reads the committed data.</summary>
     None,
@@ -57,18 +57,18 @@ internal sealed class ReadView
     /// </summary>
     public bool SeesLocks => Isolation != IsolationLevel.Rc && !_isStale;
 
-    public LockEffect EffectOf(ReadOnlySpan<byte> regionKey, LockRecord found)
+    public LockCheckResult EffectOf(ReadOnlySpan<byte> regionKey, LockRecord found)
     {
         if (
             !SeesLocks
             || found.Kind is LockKind.Lock or LockKind.Pessimistic
             || _resolved?.Contains(found.StartTs) == true
         )
-            return LockEffect.None;
+            return LockCheckResult.None;
         if (Isolation == IsolationLevel.Si)
         {
             if (found.StartTs > Timestamp || found.MinCommitTs > Timestamp)
-                return LockEffect.None;
+                return LockCheckResult.None;
             // A read of the newest version ignores a lock on its transaction's primary key: while that lock exists, the
             // transaction isn't committed.
             if (
@@ -76,9 +76,9 @@ internal sealed class ReadView
                 && !found.UseAsyncCommit
                 && found.Primary.Span.SequenceEqual(Memcomparable.Decode(regionKey))
             )
-                return LockEffect.None;
+                return LockCheckResult.None;
         }
-        return _committed?.Contains(found.StartTs) == true ? LockEffect.ReadThrough : LockEffect.Blocks;
+        return _committed?.Contains(found.StartTs) == true ? LockCheckResult.ReadThrough : LockCheckResult.Blocks;
     }
 
     public KeyError ErrorOf(ReadOnlySpan<byte> regionKey, LockRecord found) =>

@@ -7,7 +7,7 @@ namespace TiKvActors.Storage.Mvcc;
 /// hashed to a fixed number of slots, so the timestamp returned for a key may be too high, but never too low.
 /// Thread-safe.
 /// </summary>
-internal sealed class ProposedWrites(int slots)
+internal sealed class WriteTimestampCache(int slots)
 {
     private readonly ulong[] _newest = new ulong[slots];
 
@@ -42,7 +42,7 @@ internal sealed class ProposedWrites(int slots)
 /// An upper limit for the timestamps of the records from before the election. PD had issued them by then, except for
 /// commit timestamps that had to be above a read whose timestamp was ahead of PD's.
 /// </param>
-internal sealed class RecentWriteFilter(ProposedWrites proposed, ulong highestTs)
+internal sealed class RecentWriteFilter(WriteTimestampCache proposed, ulong highestTs)
 {
     /// <summary>Returns true if the key certainly has no write record at or above the timestamp.</summary>
     public bool HasNoneSince(ReadOnlySpan<byte> key, ulong timestamp) =>

@@ -35,7 +35,7 @@ internal sealed class SnapshotScanner : IDisposable
     private byte[] _end;
     private bool _isLastWindow;
 
-    private readonly List<(int KeyStart, int KeyEnd, SnapshotRow Row)> _window;
+    private readonly List<(int KeyStart, int KeyEnd, MvccGetResult Row)> _window;
     private int _windowKeys;
     private int _next;
     private IRangeCursor? _locks;
@@ -110,22 +110,22 @@ internal sealed class SnapshotScanner : IDisposable
     public ReadOnlySpan<byte> Key => _keys.AsSpan(_keyStart, _keyEnd - _keyStart);
 
     /// <summary>The current row, with a value or an error.</summary>
-    public SnapshotRow Row { get; private set; }
+    public MvccGetResult Row { get; private set; }
 
     /// <summary>The number of keys looked at, whether they have a visible value or not.</summary>
     public long KeysPassed { get; private set; }
 
-    public ScanStep MoveNext(int maxKeys = int.MaxValue)
+    public ScanStopReason MoveNext(int maxKeys = int.MaxValue)
     {
         for (; maxKeys > 0; maxKeys--)
         {
             if (!PassKey())
-                return ScanStep.End;
+                return ScanStopReason.End;
             KeysPassed++;
             if (Row.Value is not null || Row.Error is not null)
-                return ScanStep.Row;
+                return ScanStopReason.Row;
         }
-        return ScanStep.Paused;
+        return ScanStopReason.Paused;
     }
 
     public void Dispose()
@@ -155,7 +155,7 @@ internal sealed class SnapshotScanner : IDisposable
             hasWrite = order == 0 || order < 0 != _isReverse;
             hasLock = order == 0 || !hasWrite;
         }
-        var row = SnapshotRow.Nothing;
+        var row = MvccGetResult.Nothing;
         if (hasWrite)
             (_keyStart, _keyEnd, row) = _window[_next++];
         else
@@ -211,7 +211,7 @@ internal sealed class SnapshotScanner : IDisposable
         return true;
     }
 
-    private void NoteRow(SnapshotRow row, ulong newest)
+    private void NoteRow(MvccGetResult row, ulong newest)
     {
         _maySkip = row.Value is null && newest <= _view.Timestamp;
         if (!_maySkip)
@@ -266,32 +266,32 @@ internal sealed class SnapshotScanner : IDisposable
         _nextLock = _locks.Valid ? _locks.Key.ToArray() : null;
         switch (_view.EffectOf(Key, found))
         {
-            case LockEffect.Blocks:
-                Row = SnapshotRow.Failed(_view.ErrorOf(Key, found));
+            case LockCheckResult.Blocks:
+                Row = MvccGetResult.Failed(_view.ErrorOf(Key, found));
                 return true;
-            case LockEffect.ReadThrough:
+            case LockCheckResult.ReadThrough:
                 var value =
                     _keysOnly && found.Kind == LockKind.Put
                         ? ByteString.Empty
                         : MvccReader.ReadLockedValue(_snapshot, Key, found);
-                Row = new SnapshotRow(value);
+                Row = new MvccGetResult(value);
                 return true;
             default:
                 return false;
         }
     }
 
-    private SnapshotRow ReadWrites()
+    private MvccGetResult ReadWrites()
     {
         if (NewerThanAllowed() is { } conflict)
-            return SnapshotRow.Failed(conflict);
-        return VersionSeeker.MoveTo(_writes, Key, _view.Timestamp) ? ReadFromHere() : SnapshotRow.Nothing;
+            return MvccGetResult.Failed(conflict);
+        return VersionSeeker.MoveTo(_writes, Key, _view.Timestamp) ? ReadFromHere() : MvccGetResult.Nothing;
     }
 
-    private SnapshotRow ReadFromHere() =>
+    private MvccGetResult ReadFromHere() =>
         VersionSeeker.MoveToPut(_writes, Key, _view.Timestamp, out var put)
-            ? new SnapshotRow(_keysOnly ? ByteString.Empty : ValueOf(put), MvccKeys.TimestampOf(_writes.Key))
-            : SnapshotRow.Nothing;
+            ? new MvccGetResult(_keysOnly ? ByteString.Empty : ValueOf(put), MvccKeys.TimestampOf(_writes.Key))
+            : MvccGetResult.Nothing;
 
     private ByteString ValueOf(WriteRef put) =>
         put.IsValueInDefault ? _values.Read(Key, put.StartTs) : ByteString.CopyFrom(put.ShortValue);
@@ -301,7 +301,7 @@ internal sealed class SnapshotScanner : IDisposable
     /// records and remembers the last change. If there are so many records that a seek is cheaper, seeks to the newest
     /// one instead.
     /// </summary>
-    private SnapshotRow ReadWritesFromOldest()
+    private MvccGetResult ReadWritesFromOldest()
     {
         CommittedWrite? last = null;
         for (var steps = 0; VersionSeeker.IsAt(_writes, Key); steps++, _writes.Prev())
@@ -320,12 +320,12 @@ internal sealed class SnapshotScanner : IDisposable
                 last = new CommittedWrite(commitTs, write.ToRecord());
         }
         if (last is not { } seen)
-            return SnapshotRow.Nothing;
+            return MvccGetResult.Nothing;
         var value = _keysOnly ? ByteString.Empty : seen.Write.ShortValue ?? _values.Read(Key, seen.Write.StartTs);
-        return new SnapshotRow(value, seen.CommitTs);
+        return new MvccGetResult(value, seen.CommitTs);
     }
 
-    private SnapshotRow ReadWritesFromNewest()
+    private MvccGetResult ReadWritesFromNewest()
     {
         _writes.Seek(Key);
         var row = ReadWrites();

@@ -19,7 +19,7 @@ internal sealed class ObservedPositionsFile
 
     /// <summary>Reads the file. If it is missing or damaged, no positions are known.</summary>
     /// <exception cref="IOException"/>
-    public ObservedPositionsFile(string file, JournalHistory history)
+    public ObservedPositionsFile(string file, JournalIncarnations history)
     {
         _file = file;
         var bytes = File.Exists(file) ? File.ReadAllBytes(file) : [];

@@ -8,7 +8,7 @@ namespace TiKvActors.WebConsole.Cluster;
 /// </summary>
 internal sealed class ClusterCache
 {
-    public KeyNames Keys { get; set; } = KeyNames.Unknown;
+    public UserKeyConverter Keys { get; set; } = UserKeyConverter.Unknown;
 
     public RegionList? Regions { get; set; }
 

@@ -47,7 +47,7 @@ public sealed class ConsoleRequest : IAsyncDisposable
     /// <summary>The report of an earlier request; null if none.</summary>
     internal ClusterReport? EarlierReport => _cache.Report;
 
-    internal KeyNames Keys => _cache.Keys;
+    internal UserKeyConverter Keys => _cache.Keys;
 
     private TikvClientOptions ClientOptions =>
         Options.Client()
@@ -99,7 +99,7 @@ public sealed class ConsoleRequest : IAsyncDisposable
                 ? (await AskPdAsync(admin => admin.Keyspaces.ListAsync(Cancellation))).Value
                 : [];
         if (keyspaces is not null)
-            _cache.Keys = new KeyNames(identity.ApiVersion, identity.KeyKind, keyspaces);
+            _cache.Keys = new UserKeyConverter(identity.ApiVersion, identity.KeyKind, keyspaces);
     }
 
     /// <summary>Makes a call that needs PD, unless the report has already found PD unavailable.</summary>

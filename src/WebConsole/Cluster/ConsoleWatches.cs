@@ -7,12 +7,12 @@ namespace TiKvActors.WebConsole.Cluster;
 
 /// <summary>A change as the console shows it, with only prefixes of its values.</summary>
 /// <param name="Millis">The time of its commit or, for raw keys, of its arrival.</param>
-internal sealed record ChangePreview(long Millis, ChangeKind Kind, byte[] Key, string Value);
+internal sealed record KeyChangePreview(long Millis, ChangeKind Kind, byte[] Key, string Value);
 
 /// <summary>The state of a live view. Immutable.</summary>
 /// <param name="Latest">The newest change comes first.</param>
 internal sealed record ConsoleWatchState(
-    IReadOnlyList<ChangePreview> Latest,
+    IReadOnlyList<KeyChangePreview> Latest,
     long Count,
     bool HasBegun,
     string? WaitingFor,
@@ -109,7 +109,7 @@ internal sealed class ConsoleWatches
             }
         }
 
-        private static ChangePreview Show(KeyChange change, ClusterClock clock) =>
+        private static KeyChangePreview Show(KeyChange change, ClusterClock clock) =>
             new(
                 (
                     change.CommitTimestamp == 0 ? DateTimeOffset.UtcNow : clock.TimeOf(change.CommitTimestamp)

@@ -14,7 +14,7 @@ public sealed class BackupAttemptTests
     public BackupAttemptTests()
     {
         var spec = new BackupScheduleSpec { Name = "daily", KeepCount = 1 };
-        var series = new BackupSeries(42, spec);
+        var series = new ScheduledBackupSeries(42, spec);
         _good = new StoredBackup(series.NameAt(1000), IsComplete: true);
         _order = new StartBackup(series.NameAt(3000), spec, series);
         _location.Backups.AddRange([_good, new StoredBackup(series.NameAt(2000), IsComplete: false)]);

@@ -52,7 +52,7 @@ public sealed class FailoverTests
         var node = (await cluster.LeaderOfAsync("n")).Node;
         var before = await LeadersAsync(cluster);
 
-        await node.StopAsync(handsOver: true);
+        await node.StopAsync(transfersLeaders: true);
         var peers = new List<PeerStatus>();
         foreach (var other in cluster.Running)
             peers.AddRange(await other.PeersAsync());

@@ -112,18 +112,18 @@ public sealed class LostMajorityTests
         Assert.Equal("after", await cluster.Client.GetAsync("p"));
     }
 
-    private static bool IsDone(RegionRecovery now) =>
+    private static bool IsDone(UnsafeRecoveryStatus now) =>
         now is { WaitsForStores.Count: 0, Regions.Count: 0, WithoutLeader: 0 };
 
-    private static async Task<RegionRecovery> RecoverAsync(
+    private static async Task<UnsafeRecoveryStatus> RecoverAsync(
         AdminApi admin,
         IReadOnlyCollection<ulong> lost,
         bool isConfirmed,
-        Func<RegionRecovery, bool> isReached,
+        Func<UnsafeRecoveryStatus, bool> isReached,
         bool fills = false
     )
     {
-        RegionRecovery? last = null;
+        UnsafeRecoveryStatus? last = null;
         return await Eventually.NotNullAsync(
             async () =>
             {

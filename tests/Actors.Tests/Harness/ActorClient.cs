@@ -53,8 +53,8 @@ internal sealed class ActorClient : ITransport
     public async Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        DeliveryState delivery,
-        CallAttempt attempt
+        RequestSendState delivery,
+        AttemptCancellation attempt
     )
     {
         request.Context.MaxResponseBytes = MaxResponseBytes;
@@ -67,8 +67,12 @@ internal sealed class ActorClient : ITransport
         return response;
     }
 
-    public Task<IMessage> AskAsync(string address, IMessage request, DeliveryState delivery, CallAttempt attempt) =>
-        AskAsync<IMessage>(address, request is MetaMembersRequest ? "members" : "pd", request, delivery, attempt);
+    public Task<IMessage> AskAsync(
+        string address,
+        IMessage request,
+        RequestSendState delivery,
+        AttemptCancellation attempt
+    ) => AskAsync<IMessage>(address, request is MetaMembersRequest ? "members" : "pd", request, delivery, attempt);
 
     public ValueTask DisposeAsync() => default;
 
@@ -76,8 +80,8 @@ internal sealed class ActorClient : ITransport
         string address,
         string actorName,
         IMessage request,
-        DeliveryState delivery,
-        CallAttempt attempt
+        RequestSendState delivery,
+        AttemptCancellation attempt
     )
     {
         if (!_nodes.TryGetValue(address, out var system))

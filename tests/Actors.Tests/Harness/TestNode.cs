@@ -80,7 +80,7 @@ internal sealed class TestNode(int number, int port, string directory, string ex
             var needed = ClusterMembership.Get(system).RestartNeeded;
             if (await Task.WhenAny(system.WhenTerminated, needed) != needed)
                 return;
-            await EndAsync(system, handsOver: true);
+            await EndAsync(system, transfersLeaders: true);
             lock (_gate)
             {
                 if (_system != system)
@@ -150,11 +150,11 @@ internal sealed class TestNode(int number, int port, string directory, string ex
         return system;
     }
 
-    /// <param name="handsOver">
+    /// <param name="transfersLeaders">
     /// Whether the node transfers its leaderships and leaves the cluster first. Otherwise, the other nodes have to
     /// remove it and elect new leaders, as after a crash.
     /// </param>
-    public async Task StopAsync(bool handsOver = false)
+    public async Task StopAsync(bool transfersLeaders = false)
     {
         ActorSystem? system;
         lock (_gate)
@@ -165,15 +165,15 @@ internal sealed class TestNode(int number, int port, string directory, string ex
 
         if (system is null)
             return;
-        await EndAsync(system, handsOver);
+        await EndAsync(system, transfersLeaders);
         await _restarts;
     }
 
-    private async Task EndAsync(ActorSystem system, bool handsOver)
+    private async Task EndAsync(ActorSystem system, bool transfersLeaders)
     {
         ActorClient.Stopping(system);
         var tikv = Actors.Nodes.Tikv.Get(system);
-        if (handsOver)
+        if (transfersLeaders)
             _ = CoordinatedShutdown.Get(system).Run(CoordinatedShutdown.ActorSystemTerminateReason.Instance);
         else
             _ = system.Terminate();

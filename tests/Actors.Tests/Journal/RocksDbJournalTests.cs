@@ -82,7 +82,7 @@ public sealed class RocksDbJournalTests : JournalPluginTests
             [
                 (
                     1,
-                    Storage.Journal.JournalRecords.Encode(
+                    Storage.Journal.JournalRecordCodec.Encode(
                         new Storage.Journal.StoredEvent(1, 1000, "xXX", "", Writer, 0, Array.Empty<byte>())
                     )
                 ),

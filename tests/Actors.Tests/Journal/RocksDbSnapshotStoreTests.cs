@@ -24,7 +24,7 @@ public sealed class RocksDbSnapshotStoreTests : SnapshotStorePluginTests
             [
                 (
                     1,
-                    Storage.Journal.JournalRecords.Encode(
+                    Storage.Journal.JournalRecordCodec.Encode(
                         new Storage.Journal.StoredEvent(1, 1000, "dIW", "", "writer", 0, Array.Empty<byte>())
                     )
                 ),

@@ -123,7 +123,7 @@ public sealed class ClusterFormationRulesTests
         Assert.Equal(new FormationAction.Join("a"), Assert.Single(Read(1, Self)));
         Assert.Equal(MembershipStatus.Forming, Respond(Id("b", 2)).MembershipStatus);
 
-        BecomeMember(MemberPhase.Up, Self);
+        BecomeMember(AkkaMemberPhase.Up, Self);
         var response = Respond(Id("b", 2));
         Assert.Equal(
             (MembershipStatus.Up, 1ul, false),
@@ -155,7 +155,7 @@ public sealed class ClusterFormationRulesTests
     public void Member_learns_its_cluster_incarnation_from_a_member_that_knows_it()
     {
         var b = Id("b", 2);
-        BecomeMember(MemberPhase.Up, Self, b);
+        BecomeMember(AkkaMemberPhase.Up, Self, b);
         Ask(newest: 3, initiator: Id("c", 9));
         Receive("b", MembershipStatus.Up, 3, knows: true, uid: 1);
         Receive("b", MembershipStatus.Up, 3, knows: false, uid: 2);
@@ -171,7 +171,7 @@ public sealed class ClusterFormationRulesTests
     public void Member_of_an_old_cluster_incarnation_restarts_and_counts_as_outside()
     {
         var b = Id("b", 2);
-        BecomeMember(MemberPhase.Up, Self, b);
+        BecomeMember(AkkaMemberPhase.Up, Self, b);
         Ask(newest: 3, initiator: Id("c", 9));
         Assert.Equal(
             RestartCause.OutdatedIncarnation,
@@ -182,11 +182,11 @@ public sealed class ClusterFormationRulesTests
     }
 
     [Theory]
-    [InlineData(MemberPhase.Up, 3, false, 3, true)]
-    [InlineData(MemberPhase.Up, 3, true, 3, false)]
-    [InlineData(MemberPhase.Joining, 3, true, 3, false)]
-    [InlineData(MemberPhase.Joining, 3, true, 0, true)]
-    [InlineData(MemberPhase.Joining, 3, false, 3, true)]
+    [InlineData(AkkaMemberPhase.Up, 3, false, 3, true)]
+    [InlineData(AkkaMemberPhase.Up, 3, true, 3, false)]
+    [InlineData(AkkaMemberPhase.Joining, 3, true, 3, false)]
+    [InlineData(AkkaMemberPhase.Joining, 3, true, 0, true)]
+    [InlineData(AkkaMemberPhase.Joining, 3, false, 3, true)]
     public void Member_restarts_when_its_cluster_has_forgotten_it(
         object phase,
         ulong incarnation,
@@ -196,7 +196,7 @@ public sealed class ClusterFormationRulesTests
     )
     {
         var b = Id("b", 2);
-        BecomeMember((MemberPhase)phase, Self, b);
+        BecomeMember((AkkaMemberPhase)phase, Self, b);
         Ask(newest: incarnation, initiator: Id("c", 9));
         Receive("b", MembershipStatus.Leaving, incarnation, knows: true, uid: 2);
         var until = _now + TimeSpan.FromSeconds(30);
@@ -222,7 +222,7 @@ public sealed class ClusterFormationRulesTests
     public void Joining_member_restarts_when_no_other_voter_has_heard_of_it()
     {
         var b = Id("b", 2);
-        BecomeMember(MemberPhase.Joining, Self, b);
+        BecomeMember(AkkaMemberPhase.Joining, Self, b);
         Ask(newest: 3, initiator: Id("c", 9));
         Receive("b", MembershipStatus.Up, 3, knows: true, uid: 2);
         for (var i = 0; i < 10; i++)
@@ -249,7 +249,7 @@ public sealed class ClusterFormationRulesTests
     {
         var store = Id("store", 5);
         var client = Id("client", 6);
-        BecomeMember(MemberPhase.Up, Self, store, client);
+        BecomeMember(AkkaMemberPhase.Up, Self, store, client);
         _view = _view with { Clients = new HashSet<SystemAddress> { client } };
         _formation.Quarantined(by, _view);
         if (restarts)
@@ -272,7 +272,7 @@ public sealed class ClusterFormationRulesTests
         bool restarts
     )
     {
-        BecomeMember(MemberPhase.Up, Self, Id(otherMember, 5));
+        BecomeMember(AkkaMemberPhase.Up, Self, Id(otherMember, 5));
         for (var i = 0; i <= 5; i++)
         {
             Assert.Empty(Take());
@@ -288,7 +288,7 @@ public sealed class ClusterFormationRulesTests
     [Fact]
     public void Isolated_node_asks_the_voters_often_enough_to_notice_it()
     {
-        BecomeMember(MemberPhase.Up, Self);
+        BecomeMember(AkkaMemberPhase.Up, Self);
         List<FormationAction> actions = [];
         while (actions.Count == 0 && _now < TimeSpan.FromSeconds(30))
         {
@@ -303,7 +303,7 @@ public sealed class ClusterFormationRulesTests
     [Fact]
     public void Outnumbered_member_says_that_it_is_unconfirmed()
     {
-        BecomeMember(MemberPhase.Up, Self);
+        BecomeMember(AkkaMemberPhase.Up, Self);
         Ask(newest: 3, initiator: Self);
         Assert.False(Respond(Id("store", 5)).IsUnconfirmed);
         Receive("b", MembershipStatus.Up, 3);
@@ -329,7 +329,7 @@ public sealed class ClusterFormationRulesTests
     )
     {
         _formation.Voters = ["a", other, "c"];
-        BecomeMember(MemberPhase.Up, Self);
+        BecomeMember(AkkaMemberPhase.Up, Self);
         List<FormationAction> actions = [];
         while (actions.Count == 0 && _now < TimeSpan.FromSeconds(60))
         {
@@ -345,7 +345,7 @@ public sealed class ClusterFormationRulesTests
     public void Downed_node_restarts_once_and_a_node_that_left_does_not()
     {
         Ask(newest: 3, initiator: Id("b", 9));
-        _view = _view with { Phase = MemberPhase.Downed };
+        _view = _view with { Phase = AkkaMemberPhase.Downed };
         Assert.Empty(Receive("b", MembershipStatus.Up, 3));
         // While the meta group does not respond, the node could not join a cluster after a restart, so it keeps
         // running.
@@ -357,7 +357,7 @@ public sealed class ClusterFormationRulesTests
         Assert.Empty(TickAfter(1));
 
         var left = new ClusterFormationRulesTests();
-        left._view = left._view with { Phase = MemberPhase.Left };
+        left._view = left._view with { Phase = AkkaMemberPhase.Left };
         Assert.Empty(left.TickAfter(0));
     }
 
@@ -383,7 +383,7 @@ public sealed class ClusterFormationRulesTests
     private static RestartCause CauseOf(IEnumerable<FormationAction> actions) =>
         Assert.IsType<FormationAction.Restart>(Assert.Single(actions)).Reason.Cause;
 
-    private void BecomeMember(MemberPhase phase, params SystemAddress[] members) =>
+    private void BecomeMember(AkkaMemberPhase phase, params SystemAddress[] members) =>
         _view = new AkkaClusterView(phase, members.ToHashSet(), new HashSet<SystemAddress>());
 
     private MembershipResponse Respond(SystemAddress to) =>

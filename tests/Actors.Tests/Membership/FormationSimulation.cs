@@ -46,7 +46,7 @@ internal sealed class FormationSimulation
 
         public ClusterFormation Core { get; set; } = null!;
 
-        public MemberPhase Phase { get; set; }
+        public AkkaMemberPhase Phase { get; set; }
 
         public Cluster? Cluster { get; set; }
 
@@ -66,7 +66,7 @@ internal sealed class FormationSimulation
         /// <summary>Inputs that arrived while the process was paused.</summary>
         public List<Action> Backlog { get; } = [];
 
-        public bool IsMember => Phase is MemberPhase.Joining or MemberPhase.Up or MemberPhase.Leaving;
+        public bool IsMember => Phase is AkkaMemberPhase.Joining or AkkaMemberPhase.Up or AkkaMemberPhase.Leaving;
 
         public AkkaClusterView View => new(Phase, new HashSet<SystemAddress>(Members), new HashSet<SystemAddress>());
     }
@@ -203,7 +203,7 @@ internal sealed class FormationSimulation
     {
         var running = _nodes.Where(n => n.IsRunning).ToList();
         return running.All(n =>
-            n.Phase == MemberPhase.Up
+            n.Phase == AkkaMemberPhase.Up
             && n.Cluster == running[0].Cluster
             && n.Core.Incarnation == (ulong)_records.Count
             && running.All(m => n.Members.Contains(m.Id))
@@ -267,7 +267,7 @@ internal sealed class FormationSimulation
         node.Core = new ClusterFormation(Settings, node.Id, [.. Voters.Select(v => v.Address)], () =>
             (ulong)_random.NextInt64()
         );
-        node.Phase = MemberPhase.Outside;
+        node.Phase = AkkaMemberPhase.Outside;
         node.Cluster = null;
         node.Joining = null;
         node.AskedForRestart = false;
@@ -366,7 +366,7 @@ internal sealed class FormationSimulation
     /// </summary>
     private void LoseOneByOne(TimeSpan end)
     {
-        if (Voters.FirstOrDefault(v => v.IsRunning && v.Phase == MemberPhase.Up) is not { } node)
+        if (Voters.FirstOrDefault(v => v.IsRunning && v.Phase == AkkaMemberPhase.Up) is not { } node)
             return;
         var seconds = 0.0;
         foreach (var other in Shuffled(Voters.Where(v => v != node)))
@@ -388,23 +388,23 @@ internal sealed class FormationSimulation
         if (
             node.Cluster is { } cluster
             && node.IsMember
-            && _nodes.Any(n => n != node && n.Cluster == cluster && n.Phase == MemberPhase.Up)
+            && _nodes.Any(n => n != node && n.Cluster == cluster && n.Phase == AkkaMemberPhase.Up)
         )
             cluster.Removed.Add(node.Id);
     }
 
     private void Leave(Node node)
     {
-        if (!node.IsRunning || node.IsPaused || node.Phase != MemberPhase.Up)
+        if (!node.IsRunning || node.IsPaused || node.Phase != AkkaMemberPhase.Up)
             return;
-        node.Phase = MemberPhase.Leaving;
+        node.Phase = AkkaMemberPhase.Leaving;
         var id = node.Id;
         After(_random.NextDouble() * 5, () =>
         {
-            if (!node.IsRunning || !node.Id.Equals(id) || node.Phase != MemberPhase.Leaving)
+            if (!node.IsRunning || !node.Id.Equals(id) || node.Phase != AkkaMemberPhase.Leaving)
                 return;
             node.Cluster!.Removed.Add(id);
-            node.Phase = MemberPhase.Left;
+            node.Phase = AkkaMemberPhase.Left;
             Tick(node);
             Stop(node);
         });
@@ -527,7 +527,7 @@ internal sealed class FormationSimulation
             && _random.Next(10) == 0
             && HearsOfRemoval(node)
         )
-            node.Phase = MemberPhase.Downed;
+            node.Phase = AkkaMemberPhase.Downed;
         action();
         var wanted = node.Core.Actions.ToList();
         node.Core.Actions.Clear();
@@ -563,7 +563,7 @@ internal sealed class FormationSimulation
                 {
                     SelfJoins++;
                     BecomeMember(node, new Cluster(), [node.Id]);
-                    node.Phase = MemberPhase.Up;
+                    node.Phase = AkkaMemberPhase.Up;
                 }
 
                 break;
@@ -587,7 +587,10 @@ internal sealed class FormationSimulation
 
     private void Admit(Node contact, SystemAddress joiner)
     {
-        if (contact.Phase is not (MemberPhase.Joining or MemberPhase.Up) || contact.Cluster!.Removed.Contains(joiner))
+        if (
+            contact.Phase is not (AkkaMemberPhase.Joining or AkkaMemberPhase.Up)
+            || contact.Cluster!.Removed.Contains(joiner)
+        )
             return;
         foreach (var old in contact.Members.Where(m => m.Address == joiner.Address && !m.Equals(joiner)).ToList())
             contact.Cluster.Removed.Add(old);
@@ -596,14 +599,14 @@ internal sealed class FormationSimulation
         var members = contact.Members.ToList();
         Send(contact, joiner.Address, to =>
         {
-            if (to.Id.Equals(joiner) && to.Phase == MemberPhase.Outside && to.Joining == contact.Address)
+            if (to.Id.Equals(joiner) && to.Phase == AkkaMemberPhase.Outside && to.Joining == contact.Address)
                 BecomeMember(to, cluster, members);
         });
     }
 
     private void BecomeMember(Node node, Cluster cluster, IEnumerable<SystemAddress> members)
     {
-        node.Phase = MemberPhase.Joining;
+        node.Phase = AkkaMemberPhase.Joining;
         node.Cluster = cluster;
         node.Joining = null;
         node.Members.UnionWith(members);
@@ -615,14 +618,14 @@ internal sealed class FormationSimulation
         foreach (var node in _nodes.Where(n => n.IsRunning && !n.IsPaused))
         {
             // Akka repeats a join until it is answered.
-            if (node is { Phase: MemberPhase.Outside, Joining: not null } && _random.Next(30) == 0)
+            if (node is { Phase: AkkaMemberPhase.Outside, Joining: not null } && _random.Next(30) == 0)
                 SendJoin(node);
             if (!node.IsMember)
                 continue;
             node.Members.RemoveWhere(m => m != node.Id && node.Cluster!.Removed.Contains(m));
             var to = node.Members.ElementAt(_random.Next(node.Members.Count));
             var from = node.Id;
-            var isUp = node.Phase == MemberPhase.Up;
+            var isUp = node.Phase == AkkaMemberPhase.Up;
             var cluster = node.Cluster!;
             var members = node.Members.ToList();
             var downed = node.Quarantined.ToList();
@@ -639,8 +642,8 @@ internal sealed class FormationSimulation
                     members.Where(m => !cluster.Removed.Contains(m) && !receiver.Quarantined.Contains(m))
                 );
                 Down(receiver, downed);
-                if (isUp && receiver.Phase == MemberPhase.Joining && AllKnow(receiver))
-                    receiver.Phase = MemberPhase.Up;
+                if (isUp && receiver.Phase == AkkaMemberPhase.Joining && AllKnow(receiver))
+                    receiver.Phase = AkkaMemberPhase.Up;
             });
         }
     }
@@ -694,7 +697,7 @@ internal sealed class FormationSimulation
     {
         if (downed.Contains(node.Id))
         {
-            node.Phase = MemberPhase.Downed;
+            node.Phase = AkkaMemberPhase.Downed;
             return;
         }
 

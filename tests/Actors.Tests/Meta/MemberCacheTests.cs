@@ -24,7 +24,9 @@ public sealed class MemberCacheTests
 
         void Learn(ulong revision, params string[] addresses) =>
             Assert.True(
-                cache.Update(new MetaMemberList { Revision = revision, Table = MemberTable.Of(Members(addresses)) })
+                cache.Update(
+                    new MetaMemberList { Revision = revision, Table = MemberTableRules.Of(Members(addresses)) }
+                )
             );
     }
 
@@ -32,11 +34,11 @@ public sealed class MemberCacheTests
     public void Stored_table_yields_only_to_a_newer_one_or_to_that_of_another_group()
     {
         using var directory = new TemporaryDirectory();
-        var memberList = new MetaMemberList { Revision = 4, Table = MemberTable.Of(Members("a", "b")) };
+        var memberList = new MetaMemberList { Revision = 4, Table = MemberTableRules.Of(Members("a", "b")) };
         File.WriteAllBytes(directory.File("members"), memberList.ToByteArray());
         var stored = new MemberCache(directory.Path, NoLogger.Instance).Current.MemberList;
         var cache = new MemberCache(directory: "", NoLogger.Instance);
-        var first = new MetaMemberList { Table = MemberTable.Of(Members("x")) };
+        var first = new MetaMemberList { Table = MemberTableRules.Of(Members("x")) };
 
         Assert.True(cache.Update(stored));
         Assert.False(cache.Update(first));

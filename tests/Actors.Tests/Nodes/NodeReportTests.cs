@@ -89,7 +89,7 @@ public sealed class NodeReportTests(ThreeNodes shared)
         var text = $"Store {winner.Node.StoreId} became leader of region {id} in term {winner.Status.Term}";
         Assert.Equal(winner.Node, Assert.Single(await EventsAsync(e => e.Text == text)).Node);
         Assert.DoesNotContain(await EventsAsync(e => e.Kind == Kind.Election && e.RegionId == id), e =>
-            e.Event.Text.EndsWith($"term {RegionState.InitialLogTerm + 1}", StringComparison.Ordinal)
+            e.Event.Text.EndsWith($"term {RegionTransitions.InitialLogTerm + 1}", StringComparison.Ordinal)
         );
     }
 

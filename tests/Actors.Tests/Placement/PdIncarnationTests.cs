@@ -285,7 +285,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
 
         _group.Start();
         await _group.Nodes[0].System.ActorSelection("/user/tikv/pd").ClusterIdAsync();
-        await _group.Nodes[0].StopAsync(handsOver: true);
+        await _group.Nodes[0].StopAsync(transfersLeaders: true);
         Assert.IsType<IncarnationReleased>((await _group.Nodes[1].PdEventsAsync())[^1]);
     }
 

@@ -14,7 +14,13 @@ public sealed class RegionLogTests
         new RegionLog(log).RaftDecided(
             1,
             11,
-            new RaftEvent(RaftEventKind.CampaignRefused, "reason", new SoftState(0, RaftRole.Follower, 6), 0, null)
+            new RaftDebugEvent(
+                RaftDebugEventKind.CampaignRefused,
+                "reason",
+                new SoftState(0, RaftRole.Follower, 6),
+                0,
+                null
+            )
         );
         Assert.Equal(isLogged, log.Lines.Count > 0);
     }
@@ -30,11 +36,11 @@ public sealed class RegionLogTests
             Index = 8,
             LogTerm = 4,
         };
-        foreach (var kind in Enum.GetValues<RaftEventKind>())
+        foreach (var kind in Enum.GetValues<RaftDebugEventKind>())
             new RegionLog(log).RaftDecided(
                 1,
                 11,
-                new RaftEvent(kind, "reason", new SoftState(0, RaftRole.Candidate, 6), 12, message)
+                new RaftDebugEvent(kind, "reason", new SoftState(0, RaftRole.Candidate, 6), 12, message)
             );
         Assert.Equal(
             [

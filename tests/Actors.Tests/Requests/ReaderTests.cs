@@ -189,7 +189,7 @@ public sealed class ReaderTests
             release.Wait();
         }
 
-        public override LatchedStep Conclude(ulong? highestReadTs) => new LatchedStep.Write([], 0);
+        public override LatchedDecision Conclude(ulong? highestReadTs) => new LatchedDecision.Write([], 0);
 
         public override void Complete() { }
 

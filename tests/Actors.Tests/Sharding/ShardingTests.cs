@@ -183,7 +183,7 @@ public sealed partial class ShardingTests : IAsyncLifetime
     {
         await _cluster.MoveLeadershipAsync(customer, node);
         var clock = new MonotonicClock(TimeProvider.System);
-        var leaders = new RegionLeaders(
+        var leaders = new RegionLeaderLookup(
             node.System.ActorSelection("/user/tikv/pd"),
             clock,
             TimeSpan.FromMilliseconds(10)

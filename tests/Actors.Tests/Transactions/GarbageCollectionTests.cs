@@ -243,7 +243,7 @@ public sealed class GarbageCollectionTests
     private static long TalliedVersions(TestNode node)
     {
         var engine = node.Tikv.Engines!.Data;
-        return PeerStates.RegionsIn(engine).Sum(region => engine.ReadApplyState(region.Id)!.MvccStats.Versions);
+        return PeerStateLoader.RegionsIn(engine).Sum(region => engine.ReadApplyState(region.Id)!.MvccStats.Versions);
     }
 
     private static long RequestsOf(TestCluster cluster) =>

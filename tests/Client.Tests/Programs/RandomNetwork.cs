@@ -62,7 +62,7 @@ internal sealed class RandomNetwork : IContinuationQueue
     private Task<IRegionResponse?> SendAsync(
         string address,
         IRegionRequest request,
-        DeliveryState delivery,
+        RequestSendState delivery,
         CancellationToken attempt
     )
     {

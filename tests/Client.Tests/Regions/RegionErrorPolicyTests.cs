@@ -44,14 +44,14 @@ public class RegionErrorPolicyTests
         var descriptor = Error.Descriptor.FindFieldByName(field);
         descriptor.Accessor.SetValue(error, Activator.CreateInstance(descriptor.MessageType.ClrType));
         var reaction = React(error);
-        Assert.Equal(field == "undetermined_result", reaction.Verdict == RegionErrorOutcome.OutcomeUnknown);
+        Assert.Equal(field == "undetermined_result", reaction.Verdict == RetryVerdict.OutcomeUnknown);
     }
 
     [Fact]
     public void A_new_leader_is_asked_immediately()
     {
         var reaction = React(RegionErrors.NotLeader(7, _region.Peers[2]));
-        Assert.Equal(new RegionErrorAction(RegionErrorOutcome.TryAgain, null, FailureKind.NoLeader), reaction);
+        Assert.Equal(new RegionErrorAction(RetryVerdict.TryAgain, null, FailureKind.NoLeader), reaction);
         Assert.Equal(73ul, _cached.Target.Id);
         Assert.True(IsCached);
     }
@@ -128,7 +128,7 @@ public class RegionErrorPolicyTests
 
     [Fact]
     public void Entry_that_is_too_large_is_an_invalid_request() =>
-        Assert.Equal(RegionErrorOutcome.Invalid, React(RegionErrors.RaftEntryTooLarge(7, 10, 9)).Verdict);
+        Assert.Equal(RetryVerdict.Invalid, React(RegionErrors.RaftEntryTooLarge(7, 10, 9)).Verdict);
 
     [Theory]
     [InlineData("region_not_found")]

@@ -71,7 +71,7 @@ internal sealed class GrpcServer : IAsyncDisposable
         return server = await StartAsync(
             async (request, cancellation) =>
                 request is IRegionRequest toStore
-                    ? await cluster().SendAsync(server!.Address, toStore, new DeliveryState(), cancellation)
+                    ? await cluster().SendAsync(server!.Address, toStore, new RequestSendState(), cancellation)
                     : await cluster().AskPdAsync(server!.Address, (IPdRequest)request, cancellation),
             port
         );

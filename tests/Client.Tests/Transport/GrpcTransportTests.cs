@@ -69,12 +69,12 @@ public sealed class GrpcTransportTests : IAsyncLifetime
             // This blocks the loop that reads the request's stream.
             if (request is RawPutRequest)
                 reads.Wait(cancellation);
-            return Task.FromResult<IMessage>(TikvResponses.ResponseTo(request));
+            return Task.FromResult<IMessage>(ResponseTypeLookup.ResponseTo(request));
         };
         var large = new RawPutRequest { Value = ByteString.CopyFrom(new byte[1 << 20]) };
-        var put = _transport.SendAsync(_server.Address, large, new DeliveryState(), Attempt());
+        var put = _transport.SendAsync(_server.Address, large, new RequestSendState(), Attempt());
 
-        await _transport.SendAsync(_server.Address, new CommitRequest(), new DeliveryState(), Attempt());
+        await _transport.SendAsync(_server.Address, new CommitRequest(), new RequestSendState(), Attempt());
 
         reads.Set();
         await put;
@@ -99,7 +99,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         using var unblocked = new ManualResetEventSlim();
         var isBlocked = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var blocking = _transport
-            .SendAsync(_server.Address, Get("held"), new DeliveryState(), Attempt())
+            .SendAsync(_server.Address, Get("held"), new RequestSendState(), Attempt())
             .ContinueWith(
                 _ =>
                 {
@@ -125,10 +125,10 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         );
         var held = Hold("held");
         using var cancellation = new CancellationTokenSource();
-        var delivery = new DeliveryState();
+        var delivery = new RequestSendState();
         var lost = transport.SendAsync(_server.Address, Get("held"), delivery, Attempt(cancellation.Token));
         await held.Arrived.Task.WaitAsync(_timeout);
-        var refused = new DeliveryState();
+        var refused = new RequestSendState();
         var busy = await Assert.ThrowsAsync<NodeUnreachableException>(() =>
             transport.SendAsync(_server.Address, Get("k"), refused, Attempt())
         );
@@ -138,11 +138,11 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         await cancellation.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => lost.WaitAsync(_timeout));
         Assert.True(delivery.MayHaveArrived());
-        await transport.SendAsync(_server.Address, Get("k"), new DeliveryState(), Attempt()).WaitAsync(_timeout);
+        await transport.SendAsync(_server.Address, Get("k"), new RequestSendState(), Attempt()).WaitAsync(_timeout);
         await transport
-            .SendAsync(_server.Address, new RawCASRequest(), new DeliveryState(), Attempt())
+            .SendAsync(_server.Address, new RawCASRequest(), new RequestSendState(), Attempt())
             .WaitAsync(_timeout);
-        await transport.SendAsync(_server.Address, Get("k"), new DeliveryState(), Attempt()).WaitAsync(_timeout);
+        await transport.SendAsync(_server.Address, Get("k"), new RequestSendState(), Attempt()).WaitAsync(_timeout);
     }
 
     [Fact]
@@ -151,7 +151,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         var address = FreeAddress();
         foreach (var request in new IRegionRequest[] { Get("k"), new RawCASRequest() })
         {
-            var delivery = new DeliveryState();
+            var delivery = new RequestSendState();
             var e = await Assert.ThrowsAsync<NodeUnreachableException>(() =>
                 _transport.SendAsync(address, request, delivery, Attempt()).WaitAsync(_timeout)
             );
@@ -166,7 +166,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     {
         var held = Hold("held");
         var swap = Hold(null);
-        var deliveries = new[] { new DeliveryState(), new DeliveryState() };
+        var deliveries = new[] { new RequestSendState(), new RequestSendState() };
         Task[] lost =
         [
             _transport.SendAsync(_server.Address, Get("held"), deliveries[0], Attempt()),
@@ -193,8 +193,8 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         var address = listener.LocalEndpoint.ToString()!;
         Task[] calls =
         [
-            transport.SendAsync(address, Get("k"), new DeliveryState(), Attempt()),
-            transport.SendAsync(address, new RawCASRequest(), new DeliveryState(), Attempt()),
+            transport.SendAsync(address, Get("k"), new RequestSendState(), Attempt()),
+            transport.SendAsync(address, new RawCASRequest(), new RequestSendState(), Attempt()),
         ];
         foreach (var call in calls)
         {
@@ -210,7 +210,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
             new TikvClientOptions { SilenceTimeout = TimeSpan.FromMilliseconds(200) }
         );
         var held = Hold("held");
-        var get = transport.SendAsync(_server.Address, Get("held"), new DeliveryState(), Attempt());
+        var get = transport.SendAsync(_server.Address, Get("held"), new RequestSendState(), Attempt());
         await Task.WhenAny(get, Task.Delay(1000));
         Assert.False(get.IsCompleted, get.Exception?.Message);
         held.Released.SetResult();
@@ -243,7 +243,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
             );
         var scans = Enumerable
             .Range(0, 4)
-            .Select(_ => _transport.SendAsync(_server.Address, new RawScanRequest(), new DeliveryState(), Attempt()))
+            .Select(_ => _transport.SendAsync(_server.Address, new RawScanRequest(), new RequestSendState(), Attempt()))
             .ToList();
         for (var i = 0; i < 100; i++)
             await GetAsync("k").WaitAsync(_timeout);
@@ -265,7 +265,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
             (
                 (TsoResponse)
                     await _transport
-                        .AskAsync(_server.Address, new TsoRequest { Count = count }, new DeliveryState(), Attempt())
+                        .AskAsync(_server.Address, new TsoRequest { Count = count }, new RequestSendState(), Attempt())
                         .WaitAsync(_timeout)
             ).Count;
         Assert.Equal(1u, await TakeAsync(1));
@@ -285,7 +285,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     {
         var e = await Assert.ThrowsAsync<NodeUnreachableException>(() =>
             _transport
-                .AskAsync(_server.Address, new GetGCStateRequest(), new DeliveryState(), Attempt())
+                .AskAsync(_server.Address, new GetGCStateRequest(), new RequestSendState(), Attempt())
                 .WaitAsync(_timeout)
         );
         Assert.Equal(StatusCode.Unimplemented, e.Status);
@@ -304,7 +304,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
             using var cancellation = new CancellationTokenSource(30);
             await Assert.ThrowsAnyAsync<OperationCanceledException>(() =>
                 _transport
-                    .AskAsync(_server.Address, request, new DeliveryState(), Attempt(cancellation.Token))
+                    .AskAsync(_server.Address, request, new RequestSendState(), Attempt(cancellation.Token))
                     .WaitAsync(_timeout)
             );
         }
@@ -314,11 +314,11 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     public async Task Closing_fails_pending_and_later_requests()
     {
         var held = Hold("held");
-        var delivery = new DeliveryState();
+        var delivery = new RequestSendState();
         var get = _transport.SendAsync(_server.Address, Get("held"), delivery, Attempt());
         await held.Arrived.Task.WaitAsync(_timeout);
         await _transport.DisposeAsync().AsTask().WaitAsync(_timeout);
-        var late = _transport.SendAsync(_server.Address, Get("k"), new DeliveryState(), Attempt());
+        var late = _transport.SendAsync(_server.Address, Get("k"), new RequestSendState(), Attempt());
         foreach (var task in new[] { get, late })
             Assert.Contains(
                 "the client was closed",
@@ -350,12 +350,12 @@ public sealed class GrpcTransportTests : IAsyncLifetime
 
     private async Task<RawGetResponse> GetAsync(string key) =>
         Assert.IsType<RawGetResponse>(
-            await _transport.SendAsync(_server.Address, Get(key), new DeliveryState(), Attempt())
+            await _transport.SendAsync(_server.Address, Get(key), new RequestSendState(), Attempt())
         );
 
     private static RawGetRequest Get(string key) => new() { Key = ByteString.CopyFromUtf8(key) };
 
-    private static CallAttempt Attempt(CancellationToken cancellation = default) =>
+    private static AttemptCancellation Attempt(CancellationToken cancellation = default) =>
         new(_timeout, limit: _timeout, TimeProvider.System, cancellation);
 
     private static IMessage Echo(IMessage request) =>

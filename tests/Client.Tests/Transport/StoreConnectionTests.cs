@@ -143,11 +143,11 @@ public sealed class StoreConnectionTests
         IRegionRequest message
     )
     {
-        var attempt = new CallAttempt(_timeout, limit: 10 * _timeout, connection.Time, CancellationToken.None);
+        var attempt = new AttemptCancellation(_timeout, limit: 10 * _timeout, connection.Time, CancellationToken.None);
         var request = new StreamedRequest(
             message,
             message.CalculateSize(),
-            new DeliveryState(),
+            new RequestSendState(),
             attempt,
             new PendingRequestLimiter(1),
             connection,

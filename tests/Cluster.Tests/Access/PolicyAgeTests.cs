@@ -12,8 +12,8 @@ public sealed class PolicyAgeTests
     public void Policy_is_stale_when_either_clock_says_so(int monotonic, int wall, bool isStale)
     {
         var age = new PolicyAge(TimeSpan.FromMinutes(10));
-        age.Confirm(new LeaseTime(TimeSpan.Zero, DateTimeOffset.UnixEpoch));
-        var now = new LeaseTime(TimeSpan.FromMinutes(monotonic), DateTimeOffset.UnixEpoch.AddMinutes(wall));
+        age.Confirm(new LeaseClockReading(TimeSpan.Zero, DateTimeOffset.UnixEpoch));
+        var now = new LeaseClockReading(TimeSpan.FromMinutes(monotonic), DateTimeOffset.UnixEpoch.AddMinutes(wall));
         Assert.Equal(isStale, age.IsStale(now));
     }
 }

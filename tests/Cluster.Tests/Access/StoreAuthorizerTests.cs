@@ -8,7 +8,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Cluster.Tests.Access;
 
-public sealed class StoreAuthorizerTests : IGuardedStore
+public sealed class StoreAuthorizerTests : IStoreAuthorizerHost
 {
     private static readonly ByteString _key = Key('x', 1, "k");
 
@@ -40,11 +40,11 @@ public sealed class StoreAuthorizerTests : IGuardedStore
 
     public StoreAuthorizerTests() => _guard = new StoreAuthorizer(this);
 
-    long? IGuardedStore.PdTime => 1_000_000;
+    long? IStoreAuthorizerHost.PdTime => 1_000_000;
 
-    Region? IGuardedStore.FindRegion(ulong regionId) => regionId == _region.Id ? _region : null;
+    Region? IStoreAuthorizerHost.FindRegion(ulong regionId) => regionId == _region.Id ? _region : null;
 
-    void IGuardedStore.ResolveLocks(ByteString start, ByteString end, IReadOnlySet<ulong> startTimestamps) =>
+    void IStoreAuthorizerHost.ResolveLocks(ByteString start, ByteString end, IReadOnlySet<ulong> startTimestamps) =>
         _resolved.AddRange(startTimestamps);
 
     [Theory]
@@ -63,7 +63,7 @@ public sealed class StoreAuthorizerTests : IGuardedStore
     public void Range_belongs_to_a_keyspace_only_if_it_ends_with_it(string start, string end, int? keyspace) =>
         Assert.Equal(
             (uint?)keyspace,
-            new KeyspaceFinder(hasKeyspaces: true)
+            new RequestKeyspaceFinder(hasKeyspaces: true)
                 .Range(
                     ByteString.CopyFrom(Convert.FromHexString(start)),
                     ByteString.CopyFrom(Convert.FromHexString(end))
@@ -195,7 +195,7 @@ public sealed class StoreAuthorizerTests : IGuardedStore
         };
 
     private AccessDecision Check(string user, IRegionRequest request) =>
-        _guard.Check(new AccessRules(_policy), new Caller(CallerKind.User, user), request, _now);
+        _guard.Check(new IndexedAccessPolicy(_policy), new Caller(CallerKind.User, user), request, _now);
 
     private static ByteString Key(char mode, byte keyspace, string key = "") =>
         ByteString.CopyFrom([(byte)mode, 0, 0, keyspace, .. ByteString.CopyFromUtf8(key)]);

@@ -20,7 +20,7 @@ public class HeatMapTests
 
         var map = Map();
 
-        Assert.InRange(map.Keys.Count - 1, 150, HeatGrid.MaxRows);
+        Assert.InRange(map.Keys.Count - 1, 150, HeatMapBuilder.MaxRows);
         Assert.Equal([Start, Start + Interval, Start + 2 * Interval, Start + 3 * Interval], map.TimesMillis);
         Assert.Equal((ByteString.Empty, ByteString.Empty), (map.Keys[0], map.Keys[^1]));
         Assert.All(RowOf(map, 4321), value => Assert.InRange(value, 500, 520));
@@ -70,7 +70,7 @@ public class HeatMapTests
         var map = Map();
         var recent = Map(new HeatMapRequest { FromMillis = _now - 20 * Interval });
 
-        Assert.InRange(map.TimesMillis.Count - 1, 100, HeatGrid.MaxColumns);
+        Assert.InRange(map.TimesMillis.Count - 1, 100, HeatMapBuilder.MaxColumns);
         Assert.Equal((Start, _now), (map.TimesMillis[0], map.TimesMillis[^1]));
         Assert.All(RowOf(map, 77), value => Assert.InRange(value, 999, 1030));
         Assert.All(Enumerable.Range(0, map.TimesMillis.Count - 1), column =>
@@ -197,7 +197,7 @@ public class HeatMapTests
             EndKey = ByteString.CopyFromUtf8(end),
         };
 
-        Assert.Contains(reason, HeatGrid.Validate(request), StringComparison.Ordinal);
+        Assert.Contains(reason, HeatMapBuilder.Validate(request), StringComparison.Ordinal);
     }
 
     private static ByteString Key(int region) =>
@@ -246,13 +246,13 @@ public class HeatMapTests
     private HeatMap Map(HeatMapRequest? request = null)
     {
         request ??= new HeatMapRequest();
-        Assert.Null(HeatGrid.Validate(request));
+        Assert.Null(HeatMapBuilder.Validate(request));
         var query = new HeatRecordsRequest
         {
             Metric = request.Metric,
             FromMillis = request.FromMillis,
             ToMillis = request.ToMillis,
         };
-        return HeatGrid.Join(request, [.. _stores.Select(store => store.Respond(query))]);
+        return HeatMapBuilder.Join(request, [.. _stores.Select(store => store.Respond(query))]);
     }
 }

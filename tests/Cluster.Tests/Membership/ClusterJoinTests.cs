@@ -67,35 +67,35 @@ public sealed class ClusterJoinTests
 
     [Theory]
     // A directory that ran alone.
-    [InlineData("b", "bcd", "", IdentityStatus.Confirmed)]
-    [InlineData("b", "bcd", "c:new", IdentityStatus.Confirmed)]
-    [InlineData("b", "bcd", "c:foreign", IdentityStatus.Refused)]
-    [InlineData("b", "c", "c:alone", IdentityStatus.Refused)]
-    [InlineData("b", "cd", "", IdentityStatus.Waits)]
-    [InlineData("b", "cd", "c:new d:new", IdentityStatus.Waits)]
-    [InlineData("b", "cd", "c:wider", IdentityStatus.Confirmed)]
+    [InlineData("b", "bcd", "", ClusterIdVerdict.Confirmed)]
+    [InlineData("b", "bcd", "c:new", ClusterIdVerdict.Confirmed)]
+    [InlineData("b", "bcd", "c:foreign", ClusterIdVerdict.Refused)]
+    [InlineData("b", "c", "c:alone", ClusterIdVerdict.Refused)]
+    [InlineData("b", "cd", "", ClusterIdVerdict.Waits)]
+    [InlineData("b", "cd", "c:new d:new", ClusterIdVerdict.Waits)]
+    [InlineData("b", "cd", "c:wider", ClusterIdVerdict.Confirmed)]
     // A member of a larger cluster.
-    [InlineData("bc", "bc", "c:alone", IdentityStatus.Confirmed)]
-    [InlineData("bcd", "bcd", "c:foreign", IdentityStatus.Confirmed)]
-    [InlineData("bcd", "bcd", "c:foreign d:foreign", IdentityStatus.Refused)]
+    [InlineData("bc", "bc", "c:alone", ClusterIdVerdict.Confirmed)]
+    [InlineData("bcd", "bcd", "c:foreign", ClusterIdVerdict.Confirmed)]
+    [InlineData("bcd", "bcd", "c:foreign d:foreign", ClusterIdVerdict.Refused)]
     // A plain store.
-    [InlineData("cde", "cde", "c:foreign", IdentityStatus.Waits)]
-    [InlineData("cde", "cde", "c:foreign d:own", IdentityStatus.Confirmed)]
-    [InlineData("cde", "cde", "c:foreign d:foreign", IdentityStatus.Refused)]
+    [InlineData("cde", "cde", "c:foreign", ClusterIdVerdict.Waits)]
+    [InlineData("cde", "cde", "c:foreign d:own", ClusterIdVerdict.Confirmed)]
+    [InlineData("cde", "cde", "c:foreign d:foreign", ClusterIdVerdict.Refused)]
     internal void Node_with_data_is_refused_only_at_its_start_and_only_if_foreign_nodes_outnumber_its_own(
         string members,
         string list,
         string seen,
-        IdentityStatus expected
+        ClusterIdVerdict expected
     )
     {
         var settings = new JoinSettings("b", Nodes(list));
         var node = NodeWith(members);
 
-        Assert.Equal(expected, IdentityCheck.Decide(settings, node, See(list, seen), hasServed: false).Verdict);
+        Assert.Equal(expected, ClusterIdCheck.Decide(settings, node, See(list, seen), hasServed: false).Verdict);
         Assert.NotEqual(
-            IdentityStatus.Refused,
-            IdentityCheck.Decide(settings, node, See(list, seen), hasServed: true).Verdict
+            ClusterIdVerdict.Refused,
+            ClusterIdCheck.Decide(settings, node, See(list, seen), hasServed: true).Verdict
         );
     }
 
@@ -126,7 +126,11 @@ public sealed class ClusterJoinTests
     {
         var time = TimeSpan.FromSeconds(1);
         var join = new ClusterJoin(new("b", Nodes("bce")), new() { CheckInterval = time }, hasServed: false);
-        var node = NodeWith("bcd") with { GroupId = Own, View = AkkaClusterView.None with { Phase = MemberPhase.Up } };
+        var node = NodeWith("bcd") with
+        {
+            GroupId = Own,
+            View = AkkaClusterView.None with { Phase = AkkaMemberPhase.Up },
+        };
         join.Tick(node, time);
 
         foreach (var address in Nodes(responders))
@@ -139,9 +143,9 @@ public sealed class ClusterJoinTests
     private static List<string> Nodes(string letters) => [.. letters.Select(letter => $"{letter}")];
 
     private static MetaMemberList MemberListOf(string members) =>
-        new() { Table = MemberTable.Of(ClusterDiscovery.Number(Nodes(members))) };
+        new() { Table = MemberTableRules.Of(ClusterDiscovery.Number(Nodes(members))) };
 
-    private static LocalNode NodeWith(string members) =>
+    private static LocalNodeInfo NodeWith(string members) =>
         new(new ClusterIdentity { ClusterId = Own }, MemberListOf(members))
         {
             MemberId = (ulong)(members.IndexOf('b') + 1),

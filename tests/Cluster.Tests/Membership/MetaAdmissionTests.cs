@@ -55,7 +55,7 @@ public sealed class MetaAdmissionTests
                     Exchange(one, other);
             }
 
-            return Assert.Single(all.Select(m => m.Found().GroupId).Distinct());
+            return Assert.Single(all.Select(m => m.Bootstrap().GroupId).Distinct());
         }
     }
 
@@ -128,7 +128,7 @@ public sealed class MetaAdmissionTests
         MetaMember[] listed = [.. Members, Member(4)];
         var four = new MetaAdmission(listed, NewDirectory(4, "token 4"));
         var initialMember = Open(1);
-        initialMember.Found();
+        initialMember.Bootstrap();
         var hello = four.Hellos("node-4:1", [Member(1), Member(7)]).Single(h => h.To.Id == 1).Hello;
         Assert.Contains(four.Hellos("node-4:1", [Member(7)]), h => h.To.Id == 7);
         Assert.DoesNotContain(four.Hellos(Member(7).Address, [Member(7)]), h => h.To.Id == 7);
@@ -137,14 +137,17 @@ public sealed class MetaAdmissionTests
         Assert.False(initialMember.IsFromInitialMember(hello));
         Assert.True(initialMember.IsFromInitialMember(Open(2).Hellos("", []).Single(h => h.To.Id == 1).Hello));
 
-        var table = MemberTable.Of(Members);
+        var table = MemberTableRules.Of(Members);
         Assert.Contains(
             "has no member 4 yet",
-            four.Receive(initialMember.Respond(hello, new MemberAdmission(null, "has no member 4 yet", table)))
+            four.Receive(initialMember.Respond(hello, new MemberAdmissionResult(null, "has no member 4 yet", table)))
         );
-        Assert.Contains("lost", four.Receive(initialMember.Respond(hello, new MemberAdmission("lost", null, table))));
+        Assert.Contains(
+            "lost",
+            four.Receive(initialMember.Respond(hello, new MemberAdmissionResult("lost", null, table)))
+        );
         Assert.False(four.Membership.Added || four.IsComplete);
-        Assert.Null(four.Receive(initialMember.Respond(hello, new MemberAdmission(null, null, table))));
+        Assert.Null(four.Receive(initialMember.Respond(hello, new MemberAdmissionResult(null, null, table))));
         Assert.True(four.Membership.Added);
 
         // A member that was added earlier does not take the new member for an initial member, although both have a list
@@ -159,11 +162,11 @@ public sealed class MetaAdmissionTests
     [Fact]
     public void Removed_initial_member_is_refused()
     {
-        var table = MemberTable.Of(Members);
+        var table = MemberTableRules.Of(Members);
         table.Members[1].Removed = true;
         var hello = Open(2).Hellos("", []).Single(h => h.To.Id == 1).Hello;
         Assert.Contains("cannot be used again", Open(1).Receive(hello, table).Refused, StringComparison.Ordinal);
-        Assert.Empty(Open(1).Receive(hello, MemberTable.Of(Members)).Refused);
+        Assert.Empty(Open(1).Receive(hello, MemberTableRules.Of(Members)).Refused);
     }
 
     [Fact]

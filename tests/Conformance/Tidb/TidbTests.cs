@@ -37,7 +37,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
         if (IsRecording)
             RecordedRequest.Save(_recorded);
 
-        print.WriteLine($"{Functions.Implemented.Count} signatures: {string.Join(", ", _counts)}");
+        print.WriteLine($"{FunctionRegistry.Implemented.Count} signatures: {string.Join(", ", _counts)}");
         Assert.DoesNotContain(Verdict.Differs, _counts.Keys);
     }
 

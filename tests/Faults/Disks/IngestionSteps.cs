@@ -24,7 +24,7 @@ internal static class IngestionSteps
     public const ulong RegionId = 7;
 
     /// <summary>The entry that writes the old rows.</summary>
-    public const ulong PutIndex = RegionState.InitialLogIndex + 1;
+    public const ulong PutIndex = RegionTransitions.InitialLogIndex + 1;
 
     /// <summary>The entry or snapshot that brings the new rows.</summary>
     public const ulong FilesIndex = PutIndex + 1;
@@ -119,7 +119,7 @@ internal static class IngestionSteps
     {
         using var batch = data.NewBatch();
         batch.PutRegionState(new RegionLocalState { Region = _region });
-        batch.PutApplyState(RegionId, RegionState.InitialApplyState());
+        batch.PutApplyState(RegionId, RegionTransitions.InitialApplyState());
         data.Write(batch);
         data.Sync();
     }

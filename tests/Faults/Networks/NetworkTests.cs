@@ -287,7 +287,7 @@ public class NetworkTests(ITestOutputHelper print)
         await load.ProgressAsync();
         // The client's process exits without a message to the cluster.
         IsGone();
-        await client.StopAsync(handsOver: false);
+        await client.StopAsync(transfersLeaders: false);
         network.Heal();
         await cluster.AreMembersAsync(0, 1, 2);
         await load.EndAsync();

@@ -104,16 +104,16 @@ public class ImporterTests
     [InlineData("a\tb\tttl=soon", "ttl=soon: a time to live must be ttl= and a whole number of seconds")]
     [InlineData("a\tb\tttl=0", "TTL of 0 s is too short: the minimum is 1 s (without a TTL the key never expires)")]
     public void A_line_that_is_not_key_tab_value_is_refused(string line, string message) =>
-        Assert.Equal(message, Assert.Throws<FormatException>(() => TransferLine.Parse(line)).Message);
+        Assert.Equal(message, Assert.Throws<FormatException>(() => KeyValueLine.Parse(line)).Message);
 
     [Fact]
     public void Line_can_contain_any_bytes()
     {
         var key = Enumerable.Range(0, 256).Select(i => (byte)i).ToArray();
         var value = "tab\t newline\n backslash\\ ünï"u8.ToArray();
-        var line = new TransferLine(key, value).Format();
+        var line = new KeyValueLine(key, value).Format();
         Assert.DoesNotContain('\n', line);
-        var parsed = TransferLine.Parse(line);
+        var parsed = KeyValueLine.Parse(line);
         Assert.Equal(key, parsed.Key);
         Assert.Equal(value, parsed.Value);
         Assert.Null(parsed.Ttl);
@@ -124,13 +124,13 @@ public class ImporterTests
     [InlineData(true, "6b\t76\tttl=90")]
     public void Line_can_contain_a_time_to_live(bool hex, string text)
     {
-        var line = new TransferLine("k"u8.ToArray(), "v"u8.ToArray(), TimeSpan.FromSeconds(90));
+        var line = new KeyValueLine("k"u8.ToArray(), "v"u8.ToArray(), TimeSpan.FromSeconds(90));
         Assert.Equal(text, line.Format(hex));
-        Assert.Equal(line.Ttl, TransferLine.Parse(text, hex).Ttl);
+        Assert.Equal(line.Ttl, KeyValueLine.Parse(text, hex).Ttl);
         Assert.Equal(text, (line with { Ttl = TimeSpan.FromSeconds(89.1) }).Format(hex));
     }
 
-    private async Task PutAsync(IReadOnlyList<TransferLine> lines, CancellationToken cancellation)
+    private async Task PutAsync(IReadOnlyList<KeyValueLine> lines, CancellationToken cancellation)
     {
         await Task.Yield();
         lock (_stored)

@@ -47,12 +47,12 @@ public sealed class ClassificationTests(SecuredCluster cluster)
     public void Call_that_is_not_classified_is_refused_even_to_an_administrator()
     {
         var grant = new Grant { User = "ada", Privilege = Grant.Types.Privilege.Admin };
-        var rules = new AccessRules(new AccessPolicy { IsEnabled = true, Grants = { grant } });
+        var rules = new IndexedAccessPolicy(new AccessPolicy { IsEnabled = true, Grants = { grant } });
 
         Assert.False(
             rules.Allow(
                 new Caller(CallerKind.User, "ada"),
-                CallRules.Of("/pdpb.PD/Invented", request: null).AccessLevel
+                RpcAccessRules.Of("/pdpb.PD/Invented", request: null).AccessLevel
             )
         );
     }
@@ -79,8 +79,8 @@ public sealed class ClassificationTests(SecuredCluster cluster)
                 );
         }
 
-        static KeyspaceFinder KeysOf(MessageDescriptor type, Func<string, ByteString> key) =>
-            StoreRequest.Of((IRegionRequest)Fill(type, key), hasKeyspaces: true).Keys!;
+        static RequestKeyspaceFinder KeysOf(MessageDescriptor type, Func<string, ByteString> key) =>
+            KvAccessRule.Of((IRegionRequest)Fill(type, key), hasKeyspaces: true).Keys!;
     }
 
     [Theory]
@@ -125,8 +125,8 @@ public sealed class ClassificationTests(SecuredCluster cluster)
 
     private static AccessLevel LevelOf(MethodDescriptor method) =>
         method.InputType.Parser.ParseFrom(ByteString.Empty) is IRegionRequest request
-            ? StoreRequest.Of(request, hasKeyspaces: true).AccessLevel
-            : CallRules.Of(PathOf(method), request: null).AccessLevel;
+            ? KvAccessRule.Of(request, hasKeyspaces: true).AccessLevel
+            : RpcAccessRules.Of(PathOf(method), request: null).AccessLevel;
 
     /// <summary>Creates a message with a key in each field of bytes, also in nested messages.</summary>
     private static IMessage Fill(MessageDescriptor type, Func<string, ByteString> key)

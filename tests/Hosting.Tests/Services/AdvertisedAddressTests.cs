@@ -18,13 +18,13 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
     private readonly TemporaryDirectory _data = new();
     private readonly int _offset = Ports.FreeOffset();
     private readonly Dictionary<int, TikvNode> _nodes = [];
-    private readonly List<StoreRelay> _relays = [];
+    private readonly List<StoreTcpProxy> _relays = [];
 
     public Task InitializeAsync() => Task.CompletedTask;
 
     public async Task DisposeAsync()
     {
-        await Task.WhenAll(_nodes.Values.Select(n => n.StopAsync(handsOver: false)));
+        await Task.WhenAll(_nodes.Values.Select(n => n.StopAsync(transfersLeaders: false)));
         foreach (var relay in _relays)
             await relay.DisposeAsync();
         _data.Dispose();
@@ -158,7 +158,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
     private int Map(int port)
     {
         _relays.Add(
-            new StoreRelay(new SimulatedNetwork(), store: 1, _offset + port, _ =>
+            new StoreTcpProxy(new SimulatedNetwork(), store: 1, _offset + port, _ =>
                 Task.FromResult<NetworkEndpoint?>(null)
             )
         );

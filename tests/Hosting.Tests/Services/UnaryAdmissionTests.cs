@@ -59,7 +59,7 @@ public sealed class UnaryAdmissionTests
     public async Task Large_call_takes_a_turn_only_if_its_caller_has_a_grant(string user, bool takesTurn)
     {
         using var turns = new LargeMessageLimiter(LargeBytes, new VirtualTime());
-        await using var access = new NodeAccess(
+        await using var access = new NodeAccessControl(
             () => throw new InvalidOperationException("the test has no actor system"),
             directory: "",
             hasTls: true,

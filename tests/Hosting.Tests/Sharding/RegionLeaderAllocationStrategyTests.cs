@@ -26,7 +26,7 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
         LeaderTimeout = TimeSpan.FromSeconds(20),
         MaxMoving = 2,
     };
-    private IReadOnlyList<ShardMember> _members = [Member(1), Member(2), Member(3)];
+    private IReadOnlyList<ClusterMemberInfo> _members = [Member(1), Member(2), Member(3)];
 
     public Task InitializeAsync() => Task.CompletedTask;
 
@@ -169,7 +169,7 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
     private static string Id(string key) =>
         _shards.ShardId(RangeShardIds.Raw, KeyspaceId.Default, System.Text.Encoding.UTF8.GetBytes(key));
 
-    private static ShardMember Member(int node) => new(Address(node), MemberStatus.Up, true);
+    private static ClusterMemberInfo Member(int node) => new(Address(node), MemberStatus.Up, true);
 
     private static string Address(int node) => $"127.0.0.1:{node}";
 

@@ -32,7 +32,7 @@ public sealed class ShardPlacementTests
     [InlineData(MemberStatus.Up, false)]
     public void Leader_on_a_leaving_or_unreachable_node_is_ignored(MemberStatus status, bool isReachable)
     {
-        ShardMember[] members = [.. Up(1, 3), new("h:2", status, isReachable)];
+        ClusterMemberInfo[] members = [.. Up(1, 3), new("h:2", status, isReachable)];
         Assert.Equal("three", Choose("h:2", members));
         Assert.Equal("three", Choose(null, members));
     }
@@ -61,7 +61,7 @@ public sealed class ShardPlacementTests
     [Fact]
     public void Only_requested_shards_that_are_running_are_due_to_move()
     {
-        var moves = new ShardMoves(_timeout);
+        var moves = new PendingShardMoves(_timeout);
         Assert.Empty(Due(moves, 0, "a", "b"));
         moves.Ask(["b", "c", "d"], TimeSpan.Zero);
         Assert.Equal(["b", "c"], Due(moves, 1, "c", "b", "a"));
@@ -73,7 +73,7 @@ public sealed class ShardPlacementTests
     [Fact]
     public void Request_to_move_all_shards_covers_those_that_run_at_the_next_check()
     {
-        var moves = new ShardMoves(_timeout);
+        var moves = new PendingShardMoves(_timeout);
         moves.Ask([], TimeSpan.Zero);
         Assert.Equal(["a", "b"], Due(moves, 1, "b", "a"));
         moves.Done("a");
@@ -83,7 +83,7 @@ public sealed class ShardPlacementTests
     [Fact]
     public void Requested_move_expires()
     {
-        var moves = new ShardMoves(_timeout);
+        var moves = new PendingShardMoves(_timeout);
         moves.Ask(["a"], TimeSpan.Zero);
         moves.Ask(["b"], TimeSpan.FromSeconds(1));
         Assert.Equal(["a", "b"], Due(moves, 59, "a", "b"));
@@ -92,12 +92,12 @@ public sealed class ShardPlacementTests
         Assert.Empty(Due(moves, 120, "a", "b"));
     }
 
-    private static string Choose(string? leader, params ShardMember[] members) =>
+    private static string Choose(string? leader, params ClusterMemberInfo[] members) =>
         ShardPlacement.Choose(_hosts, members, leader).Region;
 
-    private static ShardMember[] Up(params int[] nodes) =>
-        [.. nodes.Select(n => new ShardMember($"h:{n}", MemberStatus.Up, true))];
+    private static ClusterMemberInfo[] Up(params int[] nodes) =>
+        [.. nodes.Select(n => new ClusterMemberInfo($"h:{n}", MemberStatus.Up, true))];
 
-    private static IReadOnlyList<string> Due(ShardMoves moves, int seconds, params string[] living) =>
+    private static IReadOnlyList<string> Due(PendingShardMoves moves, int seconds, params string[] living) =>
         moves.Due(living, new HashSet<string>(), TimeSpan.FromSeconds(seconds));
 }

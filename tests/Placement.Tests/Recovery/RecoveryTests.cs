@@ -333,7 +333,7 @@ public sealed class RecoveryTests
     private readonly List<(ulong StoreId, Region Region)> _created = [];
     private ulong _minVersion;
 
-    private void Take(StoreCall call)
+    private void Take(MessageToStore call)
     {
         var id = ulong.Parse(call.Address["host:".Length..]);
         var wanted = Assert.IsType<StorePeersResponse>(call.Message);

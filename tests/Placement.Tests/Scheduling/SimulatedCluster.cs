@@ -533,15 +533,15 @@ internal sealed class SimulatedCluster
         if (RollsBackMerges)
         {
             Steps++;
-            source.Config = RegionState.WithNextVersion(source.Config);
+            source.Config = RegionTransitions.WithNextVersion(source.Config);
             Report(source);
-            source.Config = RegionState.WithNextVersion(source.Config);
+            source.Config = RegionTransitions.WithNextVersion(source.Config);
             Report(source);
             return;
         }
 
-        Assert.Null(RegionState.CheckMerge(source.Config, target.Config));
-        target.Config = RegionState.Merge(source.Config, target.Config, index: 9);
+        Assert.Null(RegionTransitions.CheckMerge(source.Config, target.Config));
+        target.Config = RegionTransitions.Merge(source.Config, target.Config, index: 9);
         // All replicas store the merge immediately.
         target.Config.MergeIsUnsettled = false;
         target.Statistics.ApproximateSize += source.Statistics.ApproximateSize;
@@ -565,7 +565,7 @@ internal sealed class SimulatedCluster
                         NewRegionId = id.NewRegionId,
                         NewPeerIds = { id.NewPeerIds },
                     }) } };
-        var (error, parts, _) = RegionState.Split(region.Config, request);
+        var (error, parts, _) = RegionTransitions.Split(region.Config, request);
         Assert.Null(error);
         region.Statistics.ApproximateSize /= (ulong)parts.Count;
         foreach (var part in parts)
@@ -593,7 +593,7 @@ internal sealed class SimulatedCluster
 
     private static void Change(SimulatedRegion region, ChangePeerV2Request request)
     {
-        var (error, next) = RegionState.ChangePeers(region.Config, request);
+        var (error, next) = RegionTransitions.ChangePeers(region.Config, request);
         Assert.Null(error);
         region.Config = next;
         if (next.Peers.All(p => p.StoreId != region.Leader || p.Role is PeerRole.Learner or PeerRole.DemotingVoter))

@@ -28,7 +28,7 @@ public sealed class StoreLivenessTests
         Assert.True(HasLease);
     }
 
-    private StoreSupport Support => _leader.SupportFrom(2);
+    private LivenessSupport Support => _leader.SupportFrom(2);
 
     private bool HasLease =>
         Support.Epoch == _epoch && _stores.Now < Support.Until && _leader.WallTicks < Support.WallUntil;
@@ -62,7 +62,7 @@ public sealed class StoreLivenessTests
         _stores[2].Receive(1, _stores[1].HeartbeatTo(2, sentAt)!, receivedAt);
         _stores[1].Receive(2, _stores[2].HeartbeatTo(1, receivedAt)!, sentAt + TimeSpan.FromMilliseconds(500));
         var until = sentAt + TimeSpan.FromMilliseconds(900);
-        Assert.Equal(new StoreSupport(_epoch, until, until.Ticks), Support);
+        Assert.Equal(new LivenessSupport(_epoch, until, until.Ticks), Support);
 
         var end = receivedAt + _config.ElectionTimeout;
         for (var i = 0; i < 100; i++)
@@ -200,7 +200,7 @@ public sealed class StoreLivenessTests
         var next = PeerOn(1);
         next.Lead(Term + 1, [2]);
         _stores.Tick(5);
-        Assert.Equal(StoreSupport.None, next.SupportFrom(2));
+        Assert.Equal(LivenessSupport.None, next.SupportFrom(2));
         AwaitEndOfPromise(maxTicks: 5);
     }
 
@@ -233,7 +233,7 @@ public sealed class StoreLivenessTests
     {
         _leader.Depose();
         _leader.Lead(Term, [2, 3]);
-        Assert.Equal(StoreSupport.None, Support);
+        Assert.Equal(LivenessSupport.None, Support);
         _leader.StepDown();
         Assert.False(_leader.Depose());
         _leader.Lead(Term + 1, [2]);

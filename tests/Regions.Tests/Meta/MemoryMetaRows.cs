@@ -3,7 +3,7 @@ using TiKvActors.Regions.Meta;
 namespace TiKvActors.Regions.Tests.Meta;
 
 /// <summary>The meta group's rows in memory.</summary>
-internal sealed class MemoryMetaRows : IMetaRows, IMetaView
+internal sealed class MemoryMetaRows : IMutableMetaRows, IMetaView
 {
     private readonly SortedDictionary<byte[], byte[]> _rows = new(
         Comparer<byte[]>.Create((a, b) => a.AsSpan().SequenceCompareTo(b))

@@ -71,7 +71,7 @@ public sealed class MetaEngineTests : IDisposable
     {
         var model = new MetaModel();
         var memory = new MemoryMetaRows();
-        var index = RegionState.InitialLogIndex;
+        var index = RegionTransitions.InitialLogIndex;
         foreach (var part in steps.Chunk(Math.Max(1, steps.Count / 3)))
         {
             using var engines = Open(name);
@@ -105,7 +105,7 @@ public sealed class MetaEngineTests : IDisposable
         using var snapshot = reopened.Data.NewSnapshot();
         MetaAssert.Equal(model, new MetaSnapshotView(snapshot));
         Assert.Equal(memory.All, All(snapshot));
-        Assert.Equal(index - RegionState.InitialLogIndex, snapshot.Checksum([], []).TotalKvs);
+        Assert.Equal(index - RegionTransitions.InitialLogIndex, snapshot.Checksum([], []).TotalKvs);
     }
 
     /// <summary>
@@ -135,8 +135,8 @@ public sealed class MetaEngineTests : IDisposable
         }
 
         // When the store starts its peers, it ignores the meta group's state and keeps its staged snapshot.
-        Assert.DoesNotContain(PeerStates.ReadAll(receiver.Data, 1).Peers, p => p.RegionId == MetaRegion.Id);
-        Assert.DoesNotContain(PeerStates.FindUnstarted(receiver.Data, 1, new HashSet<ulong>()), p =>
+        Assert.DoesNotContain(PeerStateLoader.ReadAll(receiver.Data, 1).Peers, p => p.RegionId == MetaRegion.Id);
+        Assert.DoesNotContain(PeerStateLoader.FindUnstarted(receiver.Data, 1, new HashSet<ulong>()), p =>
             p.RegionId == MetaRegion.Id
         );
         SnapshotInstallation.Record(
@@ -169,7 +169,7 @@ public sealed class MetaEngineTests : IDisposable
             (_, m) => told.Add(m),
             () => { },
             () => { },
-            IRegionEvents.None
+            IRegionEventListener.None
         );
         applier.Register("meta", new RegionApplier(Meta, 1, 1, 5, new RaftTruncatedState()));
         applier.Register("rows", new RegionApplier(Rows, 8, 1, 5, new RaftTruncatedState()));
@@ -188,7 +188,7 @@ public sealed class MetaEngineTests : IDisposable
 
     private static ulong Fill(DataEngine engine, MetaModel model, IEnumerable<MetaStep> steps)
     {
-        var index = RegionState.InitialLogIndex;
+        var index = RegionTransitions.InitialLogIndex;
         using var applier = Applier(engine, index, []);
         foreach (var step in steps)
         {
@@ -225,7 +225,7 @@ public sealed class MetaEngineTests : IDisposable
             },
             () => { },
             () => { },
-            IRegionEvents.None
+            IRegionEventListener.None
         );
         applier.Register("meta", new RegionApplier(Meta, 1, 1, appliedIndex, new RaftTruncatedState()));
         applier.Register("rows", new RegionApplier(Rows, 8, 1, appliedIndex, new RaftTruncatedState()));

@@ -149,7 +149,10 @@ public sealed class RequestMonitorTests : IDisposable
     [Theory]
     [MemberData(nameof(Responses), DisableDiscoveryEnumeration = true)]
     public void Response_has_a_result(string name, bool isFailure, IMessage response) =>
-        Assert.Equal((name, isFailure), (RequestResult.Of(response).Name, RequestResult.Of(response).IsFailure));
+        Assert.Equal(
+            (name, isFailure),
+            (RequestResultLabel.Of(response).Name, RequestResultLabel.Of(response).IsFailure)
+        );
 
     [Fact]
     public void Every_request_about_data_has_a_kind_with_the_name_of_its_call()

@@ -37,8 +37,8 @@ public sealed class RequestTraceTests : IDisposable
     {
         using var leaderNode = NewMonitor("leader", ratio: 0);
         using var followerNode = NewMonitor("follower", ratio: 0);
-        var leader = new ReplicaMonitor(leaderNode, 8);
-        var follower = new ReplicaMonitor(followerNode, 8);
+        var leader = new ReplicaLatencyMonitor(leaderNode, 8);
+        var follower = new ReplicaLatencyMonitor(followerNode, 8);
         var put = leaderNode.Begin(Put(Sampled), _time.GetTimestamp())!.Value;
         leader.OnSubmitted(put.Timeline);
         _time.Pass(TimeSpan.FromMilliseconds(1));
@@ -107,7 +107,7 @@ public sealed class RequestTraceTests : IDisposable
             Context = new Context { RegionId = 8, TraceParent = traceParent },
         };
 
-    private static RaftMessage Send(ReplicaMonitor leader, ulong index)
+    private static RaftMessage Send(ReplicaLatencyMonitor leader, ulong index)
     {
         var append = new Message { MsgType = MessageType.MsgAppend, Entries = { new Entry { Index = index } } };
         var message = new RaftMessage { Message = append };

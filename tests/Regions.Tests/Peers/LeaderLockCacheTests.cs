@@ -71,7 +71,7 @@ public class LeaderLockCacheTests
             StartTs = startTs,
         };
 
-    private static LatchedStep.Write Write(
+    private static LatchedDecision.Write Write(
         IEnumerable<(ByteString, LockRecord)>? locked = null,
         IReadOnlyList<ByteString>? unlocked = null
     ) =>

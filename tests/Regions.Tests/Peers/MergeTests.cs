@@ -52,7 +52,7 @@ public sealed class MergeTests
         Assert.True(region is { StartKey.IsEmpty: true, EndKey.IsEmpty: true, MergeIsUnsettled: false });
         Assert.True(region.RegionEpoch.Version > Math.Max(versions.Item1 + 1, versions.Item2));
         Assert.All(_cluster.Stores, s => Assert.False(_cluster.Has(s.Key, _left)));
-        Assert.All(_cluster.Stores.Values, s => Assert.True(RegionState.IsMerged(s.States[_left])));
+        Assert.All(_cluster.Stores.Values, s => Assert.True(RegionTransitions.IsMerged(s.States[_left])));
         var get = TestRead.Get(Target, "a");
         var put = TestWrite.Put(Target, "b", "3");
         _cluster.Submit(Target, get, put);
@@ -232,7 +232,7 @@ public sealed class MergeTests
         progress.Learn(new ReadState { AppliedIndex = 20, SafeTs = 100 });
         Assert.Equal(100ul, progress.SafeTs);
 
-        progress.Publish(RegionState.Merge(Source.Peer.Region, region, 25), 6, 1, 30);
+        progress.Publish(RegionTransitions.Merge(Source.Peer.Region, region, 25), 6, 1, 30);
         Assert.Equal(0ul, progress.SafeTs);
         progress.Learn(new ReadState { AppliedIndex = 24, SafeTs = 110 });
         Assert.Equal(0ul, progress.SafeTs);
@@ -333,8 +333,8 @@ public sealed class MergeTests
     {
         var source = Source.Peer.Region;
         var target = Target.Peer.Region.Clone();
-        Assert.Null(RegionState.CheckMerge(source, target));
-        Assert.Null(RegionState.CheckMerge(target, source));
+        Assert.Null(RegionTransitions.CheckMerge(source, target));
+        Assert.Null(RegionTransitions.CheckMerge(target, source));
         target.StartKey = Bytes(start);
         target.IsInFlashback = difference == "flashback";
         target.MergeIsUnsettled = difference == "merge";
@@ -342,6 +342,6 @@ public sealed class MergeTests
             target.Peers[0].StoreId = 9;
         if (difference == "learner")
             target.Peers[0].Role = Protocol.Metapb.PeerRole.Learner;
-        Assert.Contains(reason, RegionState.CheckMerge(source, target));
+        Assert.Contains(reason, RegionTransitions.CheckMerge(source, target));
     }
 }

@@ -32,14 +32,14 @@ internal sealed class PeerCluster
     private readonly HashSet<ulong> _cutOff = [];
     private readonly HashSet<ulong> _heldJournals = [];
     private readonly Func<PeerConfig, PeerConfig> _configure;
-    private readonly Func<StoreResources, StoreResources> _resources;
+    private readonly Func<SharedPeerResources, SharedPeerResources> _resources;
     private int _seed = 1;
 
     public PeerCluster(
         int stores,
         Func<PeerConfig, PeerConfig>? configure = null,
         ulong regionId = 1,
-        Func<StoreResources, StoreResources>? resources = null
+        Func<SharedPeerResources, SharedPeerResources>? resources = null
     )
     {
         _configure = configure ?? (c => c);
@@ -179,7 +179,7 @@ internal sealed class PeerCluster
     private void Create(ulong store, Protocol.Metapb.Peer self, Region region)
     {
         Stores[store].PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = region });
-        Stores[store].PutApplyState(region.Id, RegionState.InitialApplyState());
+        Stores[store].PutApplyState(region.Id, RegionTransitions.InitialApplyState());
         _replicas[(store, region.Id)] = new Replica(this, store, self, region, new MemoryJournal(), NextRandom());
     }
 
@@ -251,8 +251,8 @@ internal sealed class PeerCluster
             foreach (var (sequenceNr, advanced) in journal.Events)
                 log.Add(advanced, sequenceNr);
             var start = initialized
-                ? new PeerStart(region.Id, self, memory.States[region.Id], memory.Applied[region.Id])
-                : new PeerStart(region.Id, self);
+                ? new StoredPeerState(region.Id, self, memory.States[region.Id], memory.Applied[region.Id])
+                : new StoredPeerState(region.Id, self);
             var config = cluster._configure(
                 new PeerConfig
                 {
@@ -260,7 +260,7 @@ internal sealed class PeerCluster
                     Raft = new RaftConfig { Id = 1, MaxPendingBytes = 64 << 20 },
                 }
             );
-            Resources = cluster._resources(new StoreResources(new ProposedWrites(100)));
+            Resources = cluster._resources(new SharedPeerResources(new WriteTimestampCache(100)));
             Peer = new PeerMachine(
                 config,
                 Resources,
@@ -292,7 +292,7 @@ internal sealed class PeerCluster
 
         public ulong StoreId { get; }
 
-        public StoreResources Resources { get; }
+        public SharedPeerResources Resources { get; }
 
         public PeerMachine Peer { get; }
 
@@ -402,10 +402,10 @@ internal sealed class PeerCluster
                 GiveIds(split);
             foreach (var change in output.RangeChanges)
             {
-                if (change is SplitTask split)
+                if (change is SplitResult split)
                     StartCreated(split);
                 else
-                    _cluster[StoreId, ((MergeTask)change).Source.Id].Peer.Removal.BecomeTombstone();
+                    _cluster[StoreId, ((MergeResult)change).Source.Id].Peer.Removal.BecomeTombstone();
             }
 
             foreach (var merge in output.MergesWanted)
@@ -420,7 +420,7 @@ internal sealed class PeerCluster
             {
                 IsDestroyed = true;
                 Peer.Liveness.StepDown();
-                if (!RegionState.IsMerged(Memory.States[Peer.Region.Id]))
+                if (!RegionTransitions.IsMerged(Memory.States[Peer.Region.Id]))
                     Memory.States[Peer.Region.Id] = new RegionLocalState
                     {
                         State = PeerState.Tombstone,
@@ -432,7 +432,7 @@ internal sealed class PeerCluster
             return true;
         }
 
-        private void ReportLockWaits(TxnOutput output)
+        private void ReportLockWaits(TxnSchedulerOutput output)
         {
             var cycles = _cluster.Deadlocks.Report(
                 output.EndedLockWaits.Select(ToEntry),
@@ -481,7 +481,7 @@ internal sealed class PeerCluster
             return RecoveredLog.ReadEntries(events.Select(e => e.Event), task.Read);
         }
 
-        private void Install(InstallTask install)
+        private void Install(InstallSnapshotTask install)
         {
             var from = _cluster.Stores[install.Message.FromPeer.StoreId];
             Memory.DeleteRange("", install.Region.StartKey, install.Region.EndKey);
@@ -512,7 +512,7 @@ internal sealed class PeerCluster
             Peer.Installed(install.Region, Journal.LastSequenceNr);
         }
 
-        private void Truncate(TruncateTask task)
+        private void Truncate(TruncateLogTask task)
         {
             Journal.Snapshot = task.Snapshot;
             Journal.Events.RemoveAll(e => e.SequenceNr <= task.SequenceNr);
@@ -536,7 +536,7 @@ internal sealed class PeerCluster
             Peer.Split.Propose(split, ids);
         }
 
-        private void StartCreated(SplitTask split)
+        private void StartCreated(SplitResult split)
         {
             foreach (var region in split.Created)
             {
@@ -559,7 +559,7 @@ internal sealed class PeerCluster
 }
 
 /// <summary>A store's data engine.</summary>
-internal sealed class MemoryStore : IRegionBatch
+internal sealed class MemoryStore : IApplyBatch
 {
     public SortedDictionary<ByteString, ByteString> Data { get; } = new(Comparer<ByteString>.Create(KeyRanges.Compare));
 
@@ -596,5 +596,5 @@ internal sealed class MemoryStore : IRegionBatch
 
     public MemoryMetaRows Meta { get; } = new();
 
-    IMetaRows IRegionBatch.Meta => Meta;
+    IMutableMetaRows IApplyBatch.Meta => Meta;
 }

@@ -82,7 +82,7 @@ public sealed class PeerLifeTests
     public void Overwritten_entries_are_not_read_back_from_the_journal()
     {
         List<RaftAdvanced> journal = [Event(6, 6, 7, 8, 9, 10), Event(7, 9, 10, 11)];
-        var segments = new LogSegments();
+        var segments = new LogEntryLocator();
         segments.Append(journal[0].Entries, 1);
         segments.Append(journal[1].Entries, 2);
         var region = new Protocol.Metapb.Region
@@ -116,7 +116,7 @@ public sealed class PeerLifeTests
         var config = new PeerConfig { StoreId = 1, Raft = raft };
         var peer = new PeerMachine(
             config,
-            new StoreResources(new(100)),
+            new SharedPeerResources(new(100)),
             initial,
             new StoreLiveness(raft, 1, () => 0),
             new Random(1),

@@ -27,14 +27,20 @@ public sealed class PeerShellTests : IDisposable
 {
     private readonly TemporaryDirectory _folder = new();
     private readonly StoreEngines _engines;
-    private readonly PeerStart _start;
+    private readonly StoredPeerState _start;
     private readonly Host _host;
 
     public PeerShellTests()
     {
         _engines = StoreEngines.Open(_folder.File("store"));
         var state = new RegionLocalState { State = PeerState.Normal, Region = Host.Region };
-        _start = new PeerStart(1, Host.Region.Peers[0], state, RegionState.InitialApplyState(), Campaign: true);
+        _start = new StoredPeerState(
+            1,
+            Host.Region.Peers[0],
+            state,
+            RegionTransitions.InitialApplyState(),
+            Campaign: true
+        );
         _host = new Host(_engines.Data, _start);
     }
 
@@ -110,7 +116,7 @@ public sealed class PeerShellTests : IDisposable
     public void Destroyed_peer_without_data_keeps_what_a_split_has_written_for_its_region()
     {
         var part = new Region(Host.Region) { Id = 2 };
-        var host = new Host(_engines.Data, new PeerStart(2, part.Peers[0]));
+        var host = new Host(_engines.Data, new StoredPeerState(2, part.Peers[0]));
         host.Shell.Receive(
             new RaftMessage
             {
@@ -126,7 +132,7 @@ public sealed class PeerShellTests : IDisposable
         using (var batch = _engines.Data.NewBatch())
         {
             batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = part });
-            batch.PutApplyState(2, RegionState.InitialApplyState());
+            batch.PutApplyState(2, RegionTransitions.InitialApplyState());
             _engines.Data.Write(batch);
         }
 
@@ -134,7 +140,7 @@ public sealed class PeerShellTests : IDisposable
         host.Shell.JournalPurged();
         host.Pump();
         Assert.True(host.IsStopped);
-        Assert.Equal(RegionState.InitialApplyState(), _engines.Data.ReadApplyState(2));
+        Assert.Equal(RegionTransitions.InitialApplyState(), _engines.Data.ReadApplyState(2));
         Assert.Equal([part], host.Ranges.Owned);
     }
 
@@ -201,10 +207,10 @@ public sealed class PeerShellTests : IDisposable
     public void Leader_splits_its_region_at_the_keys_that_a_search_has_found()
     {
         Assert.Equal([false], _host.Measurements);
-        _host.Shell.Receive(new RegionMeasured(1, new RangeSize(300 << 20, 100), IsExact: false, []));
+        _host.Shell.Receive(new SplitCheckResult(1, new RangeSize(300 << 20, 100), IsExact: false, []));
         Assert.Equal([false, true], _host.Measurements);
         _host.Shell.Receive(
-            new RegionMeasured(
+            new SplitCheckResult(
                 1,
                 new RangeSize(300 << 20, 100),
                 IsExact: true,
@@ -226,12 +232,12 @@ public sealed class PeerShellTests : IDisposable
         {
             Header = new ResponseHeader { Error = new Protocol.Pdpb.Error { Message = "PD is starting" } },
         };
-        _host.Shell.Receive(new RegionMeasured(1, size, IsExact: false, []));
+        _host.Shell.Receive(new SplitCheckResult(1, size, IsExact: false, []));
         for (var searches = 1; searches <= 5; searches++)
         {
             Assert.Equal(searches, _host.Measurements.Count(isSearch => isSearch));
             _host.Shell.Receive(
-                new RegionMeasured(1, size, IsExact: findsKeys, findsKeys ? [Requests.Bytes("h")] : [])
+                new SplitCheckResult(1, size, IsExact: findsKeys, findsKeys ? [Requests.Bytes("h")] : [])
             );
             _host.Pump();
             _host.Shell.Receive(refusal);
@@ -246,9 +252,9 @@ public sealed class PeerShellTests : IDisposable
         var size = new RangeSize(300 << 20, 1);
         _host.TickFor(TimeSpan.FromSeconds(5));
         Assert.True(_host.IsIdle);
-        _host.Shell.Receive(new RegionMeasured(1, size, IsExact: false, []));
+        _host.Shell.Receive(new SplitCheckResult(1, size, IsExact: false, []));
         Assert.False(_host.IsIdle);
-        _host.Shell.Receive(new RegionMeasured(1, size, IsExact: true, []));
+        _host.Shell.Receive(new SplitCheckResult(1, size, IsExact: true, []));
         _host.TickFor(TimeSpan.FromSeconds(5));
         Assert.True(_host.IsIdle);
     }
@@ -262,9 +268,9 @@ public sealed class PeerShellTests : IDisposable
     public void Region_is_measured_again_after_a_merge(bool isMeasured)
     {
         if (isMeasured)
-            _host.Shell.Receive(new RegionMeasured(1, new RangeSize(1_000, 10), IsExact: false, []));
+            _host.Shell.Receive(new SplitCheckResult(1, new RangeSize(1_000, 10), IsExact: false, []));
         Assert.Equal([false], _host.Measurements);
-        _host.Effects = [new ApplyEffect.MergeEnded(0, RegionState.WithNextVersion(Host.Region))];
+        _host.Effects = [new ApplyEffect.MergeEnded(0, RegionTransitions.WithNextVersion(Host.Region))];
         _host.Submit(new TestWrite(Host.Context, TimeSpan.MaxValue, Requests.Put("a", "1")));
         _host.Pump();
         Assert.Equal([false, false], _host.Measurements);
@@ -273,7 +279,7 @@ public sealed class PeerShellTests : IDisposable
     [Fact]
     public void Heartbeat_has_the_size_of_the_region_and_the_load_since_the_last_one()
     {
-        _host.Shell.Receive(new RegionMeasured(1, new RangeSize(1_000, 10), IsExact: false, []));
+        _host.Shell.Receive(new SplitCheckResult(1, new RangeSize(1_000, 10), IsExact: false, []));
         Assert.Equal(1_000ul, Assert.Single(_host.Heartbeats).Statistics.ApproximateSize);
         _host.Written = new WrittenTotals(300, 4, new RangeSize(200, 2));
         _host.Submit(new TestWrite(Host.Context, TimeSpan.MaxValue, Requests.Put("a", "1")));
@@ -304,7 +310,7 @@ public sealed class PeerShellTests : IDisposable
     [Fact]
     public void Idle_region_is_measured_once_more_after_its_last_write()
     {
-        var measured = new RegionMeasured(1, new RangeSize(1_000, 10), IsExact: false, []);
+        var measured = new SplitCheckResult(1, new RangeSize(1_000, 10), IsExact: false, []);
         _host.Submit(new TestWrite(Host.Context, TimeSpan.MaxValue, Requests.Put("a", "1")));
         _host.Pump();
         for (var i = 0; i < 2; i++)
@@ -336,7 +342,7 @@ public sealed class PeerShellTests : IDisposable
     [Fact]
     public void Idle_leader_reports_the_size_that_its_store_has_counted_and_stays_idle()
     {
-        _host.Shell.Receive(new RegionMeasured(1, new RangeSize(1_000, 10), IsExact: false, []));
+        _host.Shell.Receive(new SplitCheckResult(1, new RangeSize(1_000, 10), IsExact: false, []));
         _host.TickFor(TimeSpan.FromSeconds(5));
         _host.Shell.Receive(new PeerMessage.Counted(Version: 2, default));
         _host.Shell.Receive(new PeerMessage.Counted(1, new RangeSize(2_000, 20)));
@@ -411,9 +417,9 @@ public sealed class PeerShellTests : IDisposable
             };
     }
 
-    private sealed class Decisions : List<RaftEvent>, IRegionEvents
+    private sealed class Decisions : List<RaftDebugEvent>, IRegionEventListener
     {
-        public void RaftDecided(ulong regionId, ulong peerId, RaftEvent decision) => Add(decision);
+        public void RaftDecided(ulong regionId, ulong peerId, RaftDebugEvent decision) => Add(decision);
     }
 
     /// <summary>
@@ -438,9 +444,9 @@ public sealed class PeerShellTests : IDisposable
         private readonly List<(TimeSpan At, object Message)> _scheduled = [];
         private readonly MonotonicClock _clock;
         private ulong _handedOut;
-        private PeerTicks? _peerTicks;
+        private PeerTickFilter? _peerTicks;
 
-        public Host(IDataEngine engine, PeerStart start)
+        public Host(IDataEngine engine, StoredPeerState start)
         {
             var config = new PeerConfig
             {
@@ -451,7 +457,7 @@ public sealed class PeerShellTests : IDisposable
             var store = new StoreContext(
                 ClusterId: 1,
                 config,
-                new StoreResources(new(100)),
+                new SharedPeerResources(new(100)),
                 _clock,
                 Ticks,
                 new StoreLiveness(config.Raft, 1, () => 0),
@@ -553,11 +559,11 @@ public sealed class PeerShellTests : IDisposable
 
         public Random NewRandom() => new(1);
 
-        public RegionRanges Ranges { get; } = new();
+        public RangeOwnership Ranges { get; } = new();
 
         public StoreCounters Counters { get; } = new();
 
-        public StoreTicks Ticks { get; } = new(TimeSpan.FromMilliseconds(100));
+        public StoreTickCounter Ticks { get; } = new(TimeSpan.FromMilliseconds(100));
 
         public Decisions Decisions { get; } = [];
 
@@ -581,7 +587,7 @@ public sealed class PeerShellTests : IDisposable
 
         public void PumpLater() => _later.Add(Shell.Pump);
 
-        public void Serve(ReadProgress progress, PeerTicks ticks) => _peerTicks = ticks;
+        public void Serve(ReadProgress progress, PeerTickFilter ticks) => _peerTicks = ticks;
 
         public void TellLater(object message, TimeSpan delay) => _scheduled.Add((Now + delay, message));
 
@@ -591,7 +597,7 @@ public sealed class PeerShellTests : IDisposable
 
         public void Measure(Region region, bool isSearch) => Measurements.Add(isSearch);
 
-        public void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions) =>
+        public void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<EvaluateCommandTask> decisions) =>
             throw new NotSupportedException();
 
         public void SaveSnapshot(long sequenceNr, RaftTruncated snapshot) => throw new NotSupportedException();

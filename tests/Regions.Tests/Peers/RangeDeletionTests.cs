@@ -89,7 +89,7 @@ public sealed class RangeDeletionTests
 
         public override void Decide(MemoryStore store, Protocol.Metapb.Region region) => HasRead = true;
 
-        public override LatchedStep Conclude(ulong? highestReadTs) => new LatchedStep.Write([], 0);
+        public override LatchedDecision Conclude(ulong? highestReadTs) => new LatchedDecision.Write([], 0);
 
         public override void Complete() => Outcome.Set(null);
     }

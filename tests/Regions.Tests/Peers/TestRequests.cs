@@ -108,8 +108,8 @@ internal sealed class TestSwap(Context context, string key, string? expected, st
     public override void Decide(MemoryStore store, Region region) =>
         _matches = store.Data.GetValueOrDefault(Keys[0])?.ToStringUtf8() == expected;
 
-    public override LatchedStep Conclude(ulong? highestReadTs) =>
-        new LatchedStep.Write(_matches ? [Requests.Put(Key, value)] : [], value.Length);
+    public override LatchedDecision Conclude(ulong? highestReadTs) =>
+        new LatchedDecision.Write(_matches ? [Requests.Put(Key, value)] : [], value.Length);
 
     public override void Complete() => Outcome.Set(null, _matches);
 }
@@ -131,8 +131,8 @@ internal sealed class TestGuard(Context context, ulong startTs) : TestDecision(c
         Steps++;
     }
 
-    public override LatchedStep Conclude(ulong? highestReadTs) =>
-        _isSet ? new LatchedStep.Write([], 0) : new LatchedStep.SetFlashback(startTs);
+    public override LatchedDecision Conclude(ulong? highestReadTs) =>
+        _isSet ? new LatchedDecision.Write([], 0) : new LatchedDecision.SetFlashback(startTs);
 
     public override bool HasNextStep() => !_isSet && Steps < MaxSteps;
 
@@ -171,19 +171,19 @@ internal sealed class TestLock(
     public override void Decide(MemoryStore store, Region region) =>
         _owner = store.Data.TryGetValue(Keys[0], out var owner) ? ulong.Parse(owner.ToStringUtf8()) : 0;
 
-    public override LatchedStep Conclude(ulong? highestReadTs)
+    public override LatchedDecision Conclude(ulong? highestReadTs)
     {
         if (_owner == startTs)
-            return new LatchedStep.Write([], 0);
+            return new LatchedDecision.Write([], 0);
         if (_owner != 0)
         {
             _hasWaited = true;
-            return new LatchedStep.Wait(Keys[0], startTs, _owner, timeout);
+            return new LatchedDecision.Wait(Keys[0], startTs, _owner, timeout);
         }
 
         _isReleased = ComesAgain && _hasWaited;
         if (_isReleased)
-            return new LatchedStep.Write([], 0);
+            return new LatchedDecision.Write([], 0);
         _owner = startTs;
         var record = new LockRecord
         {
@@ -191,7 +191,7 @@ internal sealed class TestLock(
             Primary = Keys[0],
             StartTs = startTs,
         };
-        return new LatchedStep.Write([Requests.Put(taken ?? Key, $"{startTs}")], 1)
+        return new LatchedDecision.Write([Requests.Put(taken ?? Key, $"{startTs}")], 1)
         {
             Locked = [new TakenLock(Requests.Bytes(taken ?? Key), record, IsNew: true)],
         };
@@ -209,7 +209,7 @@ internal sealed class TestPessimisticLock(Context context, string key, string pr
 {
     public override void Decide(MemoryStore store, Region region) { }
 
-    public override LatchedStep Conclude(ulong? highestReadTs)
+    public override LatchedDecision Conclude(ulong? highestReadTs)
     {
         var record = new LockRecord
         {
@@ -218,7 +218,7 @@ internal sealed class TestPessimisticLock(Context context, string key, string pr
             StartTs = 10,
         };
         var taken = new TakenLock(Keys[0], record, isNew);
-        return new LatchedStep.Write([Requests.Put(Key, primary)], 1)
+        return new LatchedDecision.Write([Requests.Put(Key, primary)], 1)
         {
             Pessimistic = [.. Enumerable.Repeat(taken, times)],
         };
@@ -240,10 +240,10 @@ internal sealed class TestObserver(Context context, ulong readTs) : TestDecision
 
     public override void Decide(MemoryStore store, Region region) { }
 
-    public override LatchedStep Conclude(ulong? highestReadTs)
+    public override LatchedDecision Conclude(ulong? highestReadTs)
     {
         HighestReadTs = highestReadTs;
-        return new LatchedStep.Write([], 0);
+        return new LatchedDecision.Write([], 0);
     }
 
     public override void Complete() => Outcome.Set(null);
@@ -253,11 +253,11 @@ internal sealed class TestUnlock(Context context, string key) : TestDecision(con
 {
     public override void Decide(MemoryStore store, Region region) { }
 
-    public override LatchedStep Conclude(ulong? highestReadTs)
+    public override LatchedDecision Conclude(ulong? highestReadTs)
     {
         var delete = Requests.Delete(Key);
         delete.Delete.Cf = "lock";
-        return new LatchedStep.Write([delete], 1) { Unlocked = Keys };
+        return new LatchedDecision.Write([delete], 1) { Unlocked = Keys };
     }
 
     public override void Complete() => Outcome.Set(null);

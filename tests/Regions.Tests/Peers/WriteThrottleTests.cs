@@ -13,14 +13,14 @@ public sealed class WriteThrottleTests
     private readonly PeerCluster _cluster = new(3, resources: r =>
         r with
         {
-            Pressure = new StorePressure(BacklogBytes),
+            Pressure = new StoreWritePressure(BacklogBytes),
         }
     );
     private readonly PeerCluster.Replica _leader;
 
     public WriteThrottleTests() => _leader = _cluster.Elect();
 
-    private StorePressure Pressure => _leader.Resources.Pressure;
+    private StoreWritePressure Pressure => _leader.Resources.Pressure;
 
     [Theory]
     [InlineData(1.0, 11)]

@@ -24,10 +24,10 @@ public sealed class SpaceReclaimerTests : IDisposable, ISpaceReclaimerHost
     private const long Now = 1_700_000_000_000;
 
     private readonly TemporaryDirectory _folder = new();
-    private readonly RegionChanges _changes = new();
+    private readonly RegionWriteTracker _changes = new();
     private readonly Random _random = new(1);
     private readonly Dictionary<ulong, RangeSize> _sizes = [];
-    private readonly RaftApplyState _applied = RegionState.InitialApplyState();
+    private readonly RaftApplyState _applied = RegionTransitions.InitialApplyState();
     private StoreEngines _engines = null!;
     private SpaceReclaimer _reclaimer = null!;
     private Func<long> _freeBytes = () => 1L << 40;
@@ -37,7 +37,7 @@ public sealed class SpaceReclaimerTests : IDisposable, ISpaceReclaimerHost
 
     public IReadOnlyList<Region>? Regions { get; private set; } = [RegionOf(1, "", "")];
 
-    RegionChanges ISpaceReclaimerHost.Changes => _changes;
+    RegionWriteTracker ISpaceReclaimerHost.Changes => _changes;
 
     ExpiryRule ISpaceReclaimerHost.Expiry => Expiry;
 
@@ -175,7 +175,7 @@ public sealed class SpaceReclaimerTests : IDisposable, ISpaceReclaimerHost
         Put(Rows, Rows + 10);
         Restart();
         Assert.Equal(Rows + 10, SavedSizeScans.FindSize(_engines.Data, region)?.Rows);
-        Assert.Null(SavedSizeScans.FindSize(_engines.Data, RegionState.WithNextVersion(region)));
+        Assert.Null(SavedSizeScans.FindSize(_engines.Data, RegionTransitions.WithNextVersion(region)));
 
         Delete(Enumerable.Range(0, Rows / 4));
         Assert.Null(SavedSizeScans.FindSize(_engines.Data, region));
@@ -356,7 +356,7 @@ public sealed class SpaceReclaimerTests : IDisposable, ISpaceReclaimerHost
         Start();
     }
 
-    private void Count(RowChanges changes)
+    private void Count(RowWriteCounts changes)
     {
         _changes.Add(1, changes);
         _applied.MvccStats.AddRows(changes.Stored, changes.DeletedRows);
@@ -404,7 +404,7 @@ public sealed class SpaceReclaimerTests : IDisposable, ISpaceReclaimerHost
                     Key(i),
                     RawValue.Encode(APIVersion.V2, RandomBytes(bytes), RawValue.ExpiryAfter(ttl, Now))
                 );
-            Count(new RowChanges(new RangeSize(batch.PutBytes, to - from), DeletedRows: 0));
+            Count(new RowWriteCounts(new RangeSize(batch.PutBytes, to - from), DeletedRows: 0));
         });
 
     private void Delete(IEnumerable<int> numbers) =>
@@ -412,7 +412,7 @@ public sealed class SpaceReclaimerTests : IDisposable, ISpaceReclaimerHost
         {
             foreach (var number in numbers)
                 batch.Delete(ColumnFamily.Default, Key(number));
-            Count(new RowChanges(default, batch.Count));
+            Count(new RowWriteCounts(default, batch.Count));
         });
 
     private void DeleteRange(int from, int to)

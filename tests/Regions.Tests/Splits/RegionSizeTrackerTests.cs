@@ -71,7 +71,7 @@ public class RegionSizeTrackerTests
         foreach (var pause in new[] { 1, 2, 4 })
         {
             Assert.Equal(SizeCheckKind.Search, _watch.Next(now));
-            _watch.Measured(new RegionMeasured(1, new(1_000, 4), IsExact: true, [ByteString.CopyFromUtf8("m")]), now);
+            _watch.Measured(new SplitCheckResult(1, new(1_000, 4), IsExact: true, [ByteString.CopyFromUtf8("m")]), now);
             Assert.Equal(SizeCheckKind.None, _watch.Next(now + TimeSpan.FromSeconds(pause - 0.1)));
             now += TimeSpan.FromSeconds(pause);
         }
@@ -85,7 +85,7 @@ public class RegionSizeTrackerTests
         Assert.Equal(SizeCheckKind.None, _watch.Next(later));
         _watch.Written(default);
         Assert.Equal(SizeCheckKind.Estimate, _watch.Next(later));
-        _watch.Measured(new RegionMeasured(1, new(100, 20), IsExact: false, []), later);
+        _watch.Measured(new SplitCheckResult(1, new(100, 20), IsExact: false, []), later);
         Assert.Equal(new RangeSize(100, 8), _watch.Size);
         Assert.Equal(SizeCheckKind.None, _watch.Next(later + TimeSpan.FromHours(1)));
     }
@@ -97,5 +97,5 @@ public class RegionSizeTrackerTests
     }
 
     private void Respond(RangeSize size, bool isExact) =>
-        _watch.Measured(new RegionMeasured(1, size, isExact, []), _start);
+        _watch.Measured(new SplitCheckResult(1, size, isExact, []), _start);
 }

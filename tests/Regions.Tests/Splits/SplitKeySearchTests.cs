@@ -108,7 +108,7 @@ public sealed class SplitKeySearchTests : IDisposable
         _engines.Data.Write(batch);
     }
 
-    private RegionMeasured Search(bool isTransactional)
+    private SplitCheckResult Search(bool isTransactional)
     {
         var region = new Region
         {

@@ -41,7 +41,7 @@ public sealed class EntryApplierTests : IDisposable
             (_, m) => told.Add(m),
             () => { },
             () => { },
-            IRegionEvents.None
+            IRegionEventListener.None
         );
         applier.Register("peer", NewRegionApplier(5));
         applier.Apply(1, [EntryOf(6, Requests.Put("a", "1"))], isAwaited: true);
@@ -79,7 +79,7 @@ public sealed class EntryApplierTests : IDisposable
             (_, m) => syncsWhenTold.Add((((PeerMessage.Applied)m).AppliedIndex, engines.Data.Syncs)),
             () => { },
             () => { },
-            IRegionEvents.None
+            IRegionEventListener.None
         );
         applier.Register("peer", new RegionApplier(region, 11, 1, 5, new RaftTruncatedState { Index = 5, Term = 5 }));
         var before = engines.Data.Syncs;
@@ -126,7 +126,7 @@ public sealed class EntryApplierTests : IDisposable
             (_, m) => told.Add(((PeerMessage.Applied)m).AppliedIndex),
             () => { },
             () => { },
-            IRegionEvents.None
+            IRegionEventListener.None
         );
         applier.Register("peer", new RegionApplier(region, 11, 1, 5, new RaftTruncatedState { Index = 5, Term = 5 }));
 
@@ -152,7 +152,7 @@ public sealed class EntryApplierTests : IDisposable
             (_, m) => told.Add(((PeerMessage.Applied)m).AppliedIndex),
             () => flushes++,
             () => gathers++,
-            IRegionEvents.None
+            IRegionEventListener.None
         );
         applier.Register("peer", NewRegionApplier(5));
 
@@ -185,7 +185,7 @@ public sealed class EntryApplierTests : IDisposable
             (_, _) => { },
             () => { },
             () => { },
-            IRegionEvents.None
+            IRegionEventListener.None
         );
         var random = new Random(1);
         var index = 5ul;
@@ -310,7 +310,7 @@ public sealed class EntryApplierTests : IDisposable
             (_, m) => told.Add(m),
             () => { },
             () => { },
-            IRegionEvents.None
+            IRegionEventListener.None
         );
         Register();
         var ofNoVersion = new Entry
@@ -378,7 +378,7 @@ public sealed class EntryApplierTests : IDisposable
             StartKey = Requests.Bytes("m"),
             RegionEpoch = new RegionEpoch { ConfVer = 2, Version = 2 },
         };
-        store.PutRegionState(RegionState.Tombstone(gone, new Protocol.Metapb.Peer { Id = 12, StoreId = 1 }));
+        store.PutRegionState(RegionTransitions.Tombstone(gone, new Protocol.Metapb.Peer { Id = 12, StoreId = 1 }));
 
         // The applier holds a new lock back until it writes the applied index. The split must delete that, too.
         var record = new LockRecord
@@ -407,7 +407,7 @@ public sealed class EntryApplierTests : IDisposable
     public void MVCC_stats_survive_a_restart_and_is_passed_on_by_a_split()
     {
         var store = new MemoryStore();
-        store.PutApplyState(1, RegionState.InitialApplyState());
+        store.PutApplyState(1, RegionTransitions.InitialApplyState());
         ApplyAfterRestart(store, EntryOf(6, Version(20)));
         var stats = ApplyAfterRestart(store, EntryOf(7, Version(10)), SplitAt(8, "m"));
 
@@ -429,7 +429,7 @@ public sealed class EntryApplierTests : IDisposable
             BeganAt = beganAt,
             Remaining = remaining,
         };
-        var finish = new RaftCmdRequest { AdminRequest = new FinishGcRequest(new(), result).Command };
+        var finish = new RaftCmdRequest { AdminRequest = new RecordGcRequest(new(), result).Command };
         var stats = ApplyAfterRestart(
             new MemoryStore(),
             EntryOf(6, Version(10)),
@@ -473,7 +473,7 @@ public sealed class EntryApplierTests : IDisposable
         var entry = EntryOf(index, new RaftCmdRequest { AdminRequest = admin });
         entry.EntryType = EntryType.EntryConfChangeV2;
         entry.Context = entry.Data;
-        entry.Data = RegionState.ToConfChange(changes).ToByteString();
+        entry.Data = RegionTransitions.ToConfChange(changes).ToByteString();
         return entry;
     }
 

@@ -151,9 +151,9 @@ public sealed class GcScheduleTests
     }
 
     /// <summary>Starts to lead a region whose versions were written from minute 10 to minute 20.</summary>
-    private Leadership Lead(ulong regionId, long rows, long versions)
+    private SharedLeaderState Lead(ulong regionId, long rows, long versions)
     {
-        _states[regionId] = RegionState.InitialApplyState();
+        _states[regionId] = RegionTransitions.InitialApplyState();
         _states[regionId].MvccStats.AddVersions(versions, At(10), At(20), index: 0);
         var region = new Protocol.Metapb.Region { Id = regionId, RegionEpoch = new() };
         var leadership = _store.Leaderships.Begin(region, new RegionLoad(_store), TimeSpan.Zero);

@@ -14,7 +14,7 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
 
     private readonly TemporaryDirectory _folder = new();
     private readonly StoreEngines _engines;
-    private readonly RegionRanges _ranges = new();
+    private readonly RangeOwnership _ranges = new();
     private readonly StorePeers<Handle> _peers;
 
     public StorePeersTests()
@@ -33,7 +33,7 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
         );
     }
 
-    internal sealed record Handle(PeerStart Start);
+    internal sealed record Handle(StoredPeerState Start);
 
     public void Dispose()
     {
@@ -41,7 +41,7 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
         _folder.Dispose();
     }
 
-    private static PeerStart StartOf(ulong id, string start, string end)
+    private static StoredPeerState StartOf(ulong id, string start, string end)
     {
         var region = new Region
         {
@@ -54,11 +54,11 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
                 new Protocol.Metapb.Peer { Id = id + 100, StoreId = 1 },
             },
         };
-        return new PeerStart(
+        return new StoredPeerState(
             id,
             region.Peers[0],
             new RegionLocalState { State = PeerState.Normal, Region = region },
-            RegionState.InitialApplyState()
+            RegionTransitions.InitialApplyState()
         );
     }
 
@@ -157,9 +157,9 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
 
     TimeSpan IStoreHost<Handle>.Now => TimeSpan.Zero;
 
-    IRegionEvents IStoreHost<Handle>.Events => IRegionEvents.None;
+    IRegionEventListener IStoreHost<Handle>.Events => IRegionEventListener.None;
 
-    Handle IStoreHost<Handle>.Start(PeerStart start) => new(start);
+    Handle IStoreHost<Handle>.Start(StoredPeerState start) => new(start);
 
     void IStoreHost<Handle>.Stop(Handle peer) { }
 
@@ -173,5 +173,5 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
 
     void IStoreHost<Handle>.ReadStateOfFailed(ulong regionId, IReadOnlySet<ulong> known) { }
 
-    void IStoreHost<Handle>.RestartLater(PeerStart start, TimeSpan backoff) { }
+    void IStoreHost<Handle>.RestartLater(StoredPeerState start, TimeSpan backoff) { }
 }

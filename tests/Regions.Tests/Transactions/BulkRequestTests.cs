@@ -181,7 +181,7 @@ public sealed class BulkRequestTests
         var time = new PdTime(_clock);
         time.Learn(_clock.UnixMilliseconds);
         request.Context ??= new Context();
-        var scope = new RequestScope(_responder, mode, int.MaxValue, IRegionEvents.None);
+        var scope = new RequestScope(_responder, mode, int.MaxValue, IRegionEventListener.None);
         return new RequestFactory(_clock, time, Random.Shared).Create(request, TimeSpan.MaxValue, scope);
     }
 

@@ -75,7 +75,7 @@ public sealed class CheckReadsTests : IDisposable, IResponder
     public void Snapshot_below_the_safe_point_cannot_be_checked()
     {
         _region.GcSafePoint = StartTs + 1;
-        Assert.True(BelowSafePoint.Is(ErrorOfKeyAndRange()!.Abort));
+        Assert.True(BelowSafePointError.Is(ErrorOfKeyAndRange()!.Abort));
     }
 
     [Theory]
@@ -104,7 +104,7 @@ public sealed class CheckReadsTests : IDisposable, IResponder
 
         using (var snapshot = _rows.Snapshot())
         using (var scanner = new SnapshotScanner(snapshot, new ReadView(StartTs), [], [], cleared: _cleared))
-            Assert.Equal(ScanStep.End, scanner.MoveNext());
+            Assert.Equal(ScanStopReason.End, scanner.MoveNext());
         Assert.NotNull(Check("a", "z").Error.Conflict);
     }
 
@@ -136,7 +136,7 @@ public sealed class CheckReadsTests : IDisposable, IResponder
     }
 
     private CheckReads Create(CheckReadsRequest request) =>
-        new(request, TimeSpan.MaxValue, new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEvents.None))
+        new(request, TimeSpan.MaxValue, new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEventListener.None))
         {
             Cleared = _cleared,
         };

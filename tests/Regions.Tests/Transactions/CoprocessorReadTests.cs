@@ -251,7 +251,11 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
     private ReadRequest Create(Request request, TimeSpan deadline) =>
         (ReadRequest)
             new RequestFactory(_clock, new PdTime(_clock), _random)
-                .Create(request, deadline, new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEvents.None))
+                .Create(
+                    request,
+                    deadline,
+                    new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEventListener.None)
+                )
                 .Request!;
 
     private Response Respond(Request request, TimeSpan? deadline = null, ulong safePoint = 0)

@@ -159,15 +159,15 @@ public class RandomHistoryTests
                 _reads.Add((key, ts, row.Value));
         }
 
-        private SnapshotRow Read(ByteString key, ulong ts, Context? context = null)
+        private MvccGetResult Read(ByteString key, ulong ts, Context? context = null)
         {
             var regionKey = RegionKeys.FromTxnKey(key);
             var view = new ReadView(ts, context);
             using var reader = _region.Read();
             var row = reader.Read(regionKey.Span, view);
             using var scanner = _region.Scan(view);
-            var scanned = SnapshotRow.Nothing;
-            while (scanner.MoveNext() == ScanStep.Row)
+            var scanned = MvccGetResult.Nothing;
+            while (scanner.MoveNext() == ScanStopReason.Row)
             {
                 if (scanner.Key.SequenceEqual(regionKey.Span))
                     scanned = scanner.Row;

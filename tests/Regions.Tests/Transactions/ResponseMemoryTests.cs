@@ -75,7 +75,7 @@ public sealed class ResponseMemoryTests : IDisposable
     {
         request.Context = new Context { ApiVersion = APIVersion.V1 };
         var responder = new Responder(freeBytes);
-        var scope = new RequestScope(responder, APIVersion.V1, int.MaxValue, IRegionEvents.None);
+        var scope = new RequestScope(responder, APIVersion.V1, int.MaxValue, IRegionEventListener.None);
         var (read, _) = new RequestFactory(_clock, new PdTime(_clock), Random.Shared).Create(
             request,
             TimeSpan.MaxValue,

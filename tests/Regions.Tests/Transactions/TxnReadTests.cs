@@ -224,14 +224,14 @@ public sealed class TxnReadTests : IDisposable
             Key = Bytes("a"),
             Version = (ulong)TimestampLayout.Compose(milliseconds, 0),
         };
-        var scope = new RequestScope(new Responds(), APIVersion.V1, int.MaxValue, IRegionEvents.None);
+        var scope = new RequestScope(new Responds(), APIVersion.V1, int.MaxValue, IRegionEventListener.None);
         return new RequestFactory(_clock, pdTime, Random.Shared).Create(request, TimeSpan.MaxValue, scope).Refusal;
     }
 
     private ClientRead Read(IRegionRequest request, IResponder responder, int maxResponseBytes = int.MaxValue)
     {
         request.Context = new Context { ApiVersion = APIVersion.V1 };
-        var scope = new RequestScope(responder, APIVersion.V1, maxResponseBytes, IRegionEvents.None);
+        var scope = new RequestScope(responder, APIVersion.V1, maxResponseBytes, IRegionEventListener.None);
         var (read, refusal) = new RequestFactory(_clock, new PdTime(_clock), Random.Shared).Create(
             request,
             TimeSpan.MaxValue,

@@ -72,7 +72,7 @@ internal sealed class NodeProcess
             return false;
         if (
             PdMemberCandidacy.HasMember(Describe())
-            && !MemberPlan.HasItsRole(MemberId, cluster.Meta.Region, Volume.MemberList.Table)
+            && !MetaConfChangePlanner.HasItsRole(MemberId, cluster.Meta.Region, Volume.MemberList.Table)
         )
             return false;
         if (Promises.CheckReplicas(data, this).CatchingUp().Any())
@@ -95,7 +95,7 @@ internal sealed class NodeProcess
                 action();
         });
 
-    private LocalNode Describe()
+    private LocalNodeInfo Describe()
     {
         var identity = new ClusterIdentity
         {
@@ -105,7 +105,7 @@ internal sealed class NodeProcess
         var members = _fleet
             .Processes.Where(p => p.Cluster == Cluster)
             .Select(p => new SystemAddress { Address = p.Address });
-        return new LocalNode(identity, Volume.MemberList)
+        return new LocalNodeInfo(identity, Volume.MemberList)
         {
             Membership = Volume.Membership,
             MemberId = MemberId,
@@ -115,7 +115,7 @@ internal sealed class NodeProcess
                 ? AkkaClusterView.None
                 : AkkaClusterView.None with
                 {
-                    Phase = MemberPhase.Up,
+                    Phase = AkkaMemberPhase.Up,
                     Members = members.ToHashSet(),
                 },
         };
@@ -196,7 +196,7 @@ internal sealed class NodeProcess
                 _refusal = admission.Receive(response) ?? "";
         }
 
-        Volume = Volume with { Membership = admission.IsComplete ? admission.Found() : admission.Membership };
+        Volume = Volume with { Membership = admission.IsComplete ? admission.Bootstrap() : admission.Membership };
         if (!admission.IsComplete)
             return;
         _groupId = admission.Membership.GroupId;
@@ -218,7 +218,12 @@ internal sealed class NodeProcess
 
         if (Cluster?.Responds(this) != true)
             return null;
-        var decided = MemberTable.Admit(hello.Header.FromStoreId, hello.Token, hello.Address, Cluster.MemberList.Table);
+        var decided = MemberTableRules.Admit(
+            hello.Header.FromStoreId,
+            hello.Token,
+            hello.Address,
+            Cluster.MemberList.Table
+        );
         Cluster.Record(decided.Table);
         return _admission.Respond(hello, decided);
     }
@@ -253,7 +258,7 @@ internal sealed class NodeProcess
         else if (_isRegistered && !cluster.Includes(this))
             _machine.Kill("the directory lacks writes that it has acknowledged");
         else if (_isRegistered)
-            cluster.Record(MemberTable.Moved(cluster.MemberList.Table, MemberId, Address));
+            cluster.Record(MemberTableRules.Moved(cluster.MemberList.Table, MemberId, Address));
     }
 
     private void Work(SimCluster cluster)

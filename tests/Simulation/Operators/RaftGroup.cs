@@ -60,8 +60,8 @@ internal sealed class RaftGroup(Fleet fleet, SimCluster cluster, Region region)
 
     public void Change(ChangePeerV2Request request)
     {
-        Region = RegionState.ChangePeers(Region, request).Region;
-        Leader = RegionState.FindPeer(Region, Leader!.Id);
+        Region = RegionTransitions.ChangePeers(Region, request).Region;
+        Leader = RegionTransitions.FindPeer(Region, Leader!.Id);
         fleet.World.Trace($"{this}");
     }
 

@@ -9,12 +9,12 @@ using TiKvActors.Regions;
 namespace TiKvActors.Simulation.Operators;
 
 /// <summary>
-/// The replicated state of one cluster: the meta group with the real <see cref="MemberPlan"/>, the real
+/// The replicated state of one cluster: the meta group with the real <see cref="MetaConfChangePlanner"/>, the real
 /// <see cref="PdState"/> on that group's leader, and one region.
 /// </summary>
 internal sealed class SimCluster
 {
-    private const ulong LastIndex = 10 * MemberPlan.MaxLag;
+    private const ulong LastIndex = 10 * MetaConfChangePlanner.MaxLag;
 
     private readonly Fleet _fleet;
     private readonly PdConfig _config;
@@ -26,7 +26,7 @@ internal sealed class SimCluster
         _fleet = fleet;
         _config = new PdConfig(Math.Min(first.Count, 3), ApiVersion: null) { MaxReplicas = 3 };
         Id = id;
-        MemberList = new MetaMemberList { Table = MemberTable.Of(first) };
+        MemberList = new MetaMemberList { Table = MemberTableRules.Of(first) };
         Meta = new RaftGroup(fleet, this, MetaAdmission.FirstConfiguration(first));
         Tick();
     }
@@ -69,13 +69,13 @@ internal sealed class SimCluster
     public MetaMembersResponse AskGroup(MetaMembersRequest request)
     {
         var view = View();
-        var decision = MemberTable.Change(request, MemberList.Table, view);
+        var decision = MemberTableRules.Change(request, MemberList.Table, view);
         Record(decision.Table);
         return new MetaMembersResponse
         {
             Verdict = decision.Verdict,
             Reason = decision.Reason,
-            Members = { MemberPlan.Describe(MemberList.Table, view) },
+            Members = { MetaConfChangePlanner.Describe(MemberList.Table, view) },
         };
     }
 
@@ -114,7 +114,7 @@ internal sealed class SimCluster
         var snapshot = _pd?.ToSnapshot();
         _pdNode = node;
         _pd = new PdState(_config, ByteString.CopyFromUtf8($"{World.Steps}"), () =>
-            MemberTable.Present(MemberList.Table)
+            MemberTableRules.Present(MemberList.Table)
         );
         if (snapshot is not null)
             _pd.Restore(snapshot);
@@ -158,25 +158,25 @@ internal sealed class SimCluster
 
     private void ChangeMembers()
     {
-        switch (MemberPlan.Next(MemberList.Table, View()))
+        switch (MetaConfChangePlanner.Next(MemberList.Table, View()))
         {
-            case MemberStep.Change change:
+            case MetaConfChangeStep.Change change:
                 Meta.Change(change.Changes);
                 break;
-            case MemberStep.Transfer transfer:
-                Meta.Elect(RegionState.FindPeer(Meta.Region, transfer.To));
+            case MetaConfChangeStep.Transfer transfer:
+                Meta.Elect(RegionTransitions.FindPeer(Meta.Region, transfer.To));
                 break;
-            case MemberStep.Record record:
+            case MetaConfChangeStep.Record record:
                 World.Coverage.Count(OperatorSimulation.MemberReplaced);
                 Record(record.Table);
                 break;
         }
     }
 
-    private MemberView View()
+    private MetaLeaderView View()
     {
         var living = Meta.Region.Peers.Where(peer => Meta.Serves(peer, _pdNode!)).Select(peer => peer.Id).ToHashSet();
-        return new MemberView(
+        return new MetaLeaderView(
             Meta.Region,
             Meta.Leader!.Id,
             LastIndex,

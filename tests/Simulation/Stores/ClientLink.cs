@@ -29,8 +29,8 @@ internal sealed class ClientLink(StoreCluster cluster, string name) : ITransport
     public Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        DeliveryState delivery,
-        CallAttempt attempt
+        RequestSendState delivery,
+        AttemptCancellation attempt
     )
     {
         delivery.TryMarkSent();
@@ -47,7 +47,12 @@ internal sealed class ClientLink(StoreCluster cluster, string name) : ITransport
         return answered.Task;
     }
 
-    public Task<IMessage> AskAsync(string address, IMessage request, DeliveryState delivery, CallAttempt attempt)
+    public Task<IMessage> AskAsync(
+        string address,
+        IMessage request,
+        RequestSendState delivery,
+        AttemptCancellation attempt
+    )
     {
         var answered = EndingWith<IMessage>(attempt);
         World.After(cluster.Network.Latency(), () =>
@@ -60,7 +65,7 @@ internal sealed class ClientLink(StoreCluster cluster, string name) : ITransport
 
     public ValueTask DisposeAsync() => default;
 
-    private static TaskCompletionSource<T> EndingWith<T>(CallAttempt attempt)
+    private static TaskCompletionSource<T> EndingWith<T>(AttemptCancellation attempt)
     {
         var answered = new TaskCompletionSource<T>();
         attempt.Token.Register(() => answered.TrySetCanceled());

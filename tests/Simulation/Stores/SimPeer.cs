@@ -31,7 +31,7 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
     // journal.
     private bool _isPurged;
 
-    public SimPeer(SimStore store, PeerStart start)
+    public SimPeer(SimStore store, StoredPeerState start)
     {
         _store = store;
         Start = start;
@@ -47,7 +47,7 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
         store.Journal.Read(disk => _mailbox.Post(() => Run(() => Recover(disk))));
     }
 
-    public PeerStart Start { get; }
+    public StoredPeerState Start { get; }
 
     public PeerShell Shell { get; }
 
@@ -164,7 +164,7 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
     public Random NewRandom() => new(World.Random.Next());
 
     /// <summary>The ticks that the peer needs; null until it serves.</summary>
-    public PeerTicks? Ticks { get; set; }
+    public PeerTickFilter? Ticks { get; set; }
 
     public long LastSequenceNr { get; private set; }
 
@@ -266,7 +266,7 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
 
     public void Resolve(ResolveTsRequest query) => _store.Resolve(query);
 
-    public void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions) =>
+    public void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<EvaluateCommandTask> decisions) =>
         _store.Read(this, reads, decisions);
 
     public void RunSlow(string what, Func<object> work) => _store.RunSlow(work, Post, what);
@@ -322,7 +322,7 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
 
     public void MakeSnapshot(SnapshotRequest request) => _store.MakeSnapshot(this, request);
 
-    public void Serve(ReadProgress progress, PeerTicks ticks) => _store.OnServing(this, progress, ticks);
+    public void Serve(ReadProgress progress, PeerTickFilter ticks) => _store.OnServing(this, progress, ticks);
 
     public void TellLater(object message, TimeSpan delay) => _store.Outside(delay, () => Post(message));
 

@@ -29,7 +29,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     private readonly double _clockRate;
     private StorePeers<SimPeer>? _peers;
     private List<(EntryApplier<SimPeer> Applier, Mailbox Mailbox)> _appliers = [];
-    private SafeTimestamps _safeTimestamps = null!;
+    private SafeTsAdvancer _safeTimestamps = null!;
     private RegionHeartbeatSchedule _reports = null!;
     private ServedSnapshots<SimPeer> _offers = null!;
     private SnapshotPulls<SimPeer, SimReceiver> _pulls = null!;
@@ -90,13 +90,13 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     public SimFeeds? Feeds { get; private set; }
 
-    public RegionRanges Ranges { get; private set; } = new();
+    public RangeOwnership Ranges { get; private set; } = new();
 
     public ReadProgressTable Progress { get; private set; } = new();
 
     public StoreCounters Counters { get; private set; } = new();
 
-    public StoreTicks Ticks { get; private set; } = null!;
+    public StoreTickCounter Ticks { get; private set; } = null!;
 
     public StoreContext Context { get; private set; } = null!;
 
@@ -108,7 +108,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     public TimeSpan Now => Clock.Now;
 
-    public IRegionEvents Events => IRegionEvents.None;
+    public IRegionEventListener Events => IRegionEventListener.None;
 
     /// <summary>Empty while the store is down.</summary>
     public IEnumerable<SimPeer> Peers => _peers?.Peers ?? [];
@@ -153,16 +153,16 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             Written = (regions, rows) => Cluster.Checker.ObserveWritten(this, regions, rows),
             Watches = Cluster.Watches,
         };
-        Ranges = new RegionRanges();
+        Ranges = new RangeOwnership();
         Progress = new ReadProgressTable();
         Counters = new StoreCounters();
         var resources = Cluster.Resources[Id] with
         {
-            Pressure = new StorePressure(Cluster.Profile.BacklogBytes),
+            Pressure = new StoreWritePressure(Cluster.Profile.BacklogBytes),
             // Every third store is short of space.
             RaftLogSpace = new RaftLogSpace(() => Id % 3 == 0 ? 8000 : long.MaxValue),
         };
-        Ticks = new StoreTicks(Cluster.Settings.TickInterval);
+        Ticks = new StoreTickCounter(Cluster.Settings.TickInterval);
         _mailbox = NewMailbox();
         _slow = NewMailbox(() => 10 * DiskSlowness);
         _syncer = NewMailbox(() => 10 * DiskSlowness);
@@ -174,7 +174,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         _gateway = NewMailbox();
         _factory = new RequestFactory(Clock, new PdTime(Clock), World.Random);
         Journal = new SimJournal(this, JournalDisk);
-        var hashes = new ReplicaHashes(Engine, Cluster.Mode, Clock);
+        var hashes = new ReplicaHasher(Engine, Cluster.Mode, Clock);
         Feeds = Cluster.Profile.HasFeeds ? new SimFeeds(this) : null;
         _appliers = [.. Enumerable.Range(0, 2).Select(_ => NewApplier(hashes))];
         _offers = new ServedSnapshots<SimPeer>(
@@ -216,7 +216,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         );
         PeerWatchdog = new PeerWatchdog<Peer>(threads: 1, Cluster.Raft.ElectionTimeoutTicks);
         _reports = new RegionHeartbeatSchedule(Counters.Leaderships, SendReport);
-        _safeTimestamps = new SafeTimestamps(
+        _safeTimestamps = new SafeTsAdvancer(
             Id,
             Progress,
             Cluster.Settings.SafeTsInterval * World.Pick([3, 60]),
@@ -230,10 +230,10 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         if (World.IsTracing)
             World.Trace($"store {Id} starts");
         var engine = Engine;
-        Slow(() => PeerStates.ReadAll(engine, Id), OrReopen(Loaded));
+        Slow(() => PeerStateLoader.ReadAll(engine, Id), OrReopen(Loaded));
     }
 
-    private (EntryApplier<SimPeer> Applier, Mailbox Mailbox) NewApplier(ReplicaHashes hashes)
+    private (EntryApplier<SimPeer> Applier, Mailbox Mailbox) NewApplier(ReplicaHasher hashes)
     {
         var mailbox = NewMailbox(() => 4 * ApplierSlowness);
         EntryApplier<SimPeer> applier = null!;
@@ -252,7 +252,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     private void Loaded(object states)
     {
-        _peers!.Load((StoreStates)states);
+        _peers!.Load((LoadedPeerStates)states);
         _isServing = true;
         ScheduleTick();
         ScheduleReport();
@@ -267,7 +267,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             return;
         var engine = Engine;
         Slow(
-            () => new FirstPeer(PeerStates.WriteFirst(engine, Cluster.FirstRegion, self)),
+            () => new FirstPeer(PeerStateLoader.WriteFirst(engine, Cluster.FirstRegion, self)),
             OrReopen(first => _peers.FirstWritten(Cluster.FirstRegion.Id, ((FirstPeer)first).Start))
         );
     }
@@ -289,7 +289,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             Outside(Cluster.Settings.EngineRestartBackoff, Start);
         };
 
-    private sealed record FirstPeer(PeerStart? Start);
+    private sealed record FirstPeer(StoredPeerState? Start);
 
     /// <param name="powerFails">Whether the machine loses power; otherwise only the process exits.</param>
     public void Crash(bool powerFails)
@@ -516,7 +516,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     // ---- the table of peers
 
-    SimPeer IStoreHost<SimPeer>.Start(PeerStart start)
+    SimPeer IStoreHost<SimPeer>.Start(StoredPeerState start)
     {
         Cluster.Checker.ObserveStart(this, start);
         return new SimPeer(this, start);
@@ -537,12 +537,12 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     {
         var engine = Engine;
         Slow(
-            () => PeerStates.ReadFailedPeer(engine, Id, regionId, known),
+            () => PeerStateLoader.ReadFailedPeer(engine, Id, regionId, known),
             OrReopen(read => _peers!.StateRead((FailedPeerState)read))
         );
     }
 
-    void IStoreHost<SimPeer>.RestartLater(PeerStart start, TimeSpan backoff) =>
+    void IStoreHost<SimPeer>.RestartLater(StoredPeerState start, TimeSpan backoff) =>
         Outside(backoff, () => _mailbox.Post(() => _peers!.Restart(start)));
 
     public void OnStopped(SimPeer peer)
@@ -622,7 +622,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             _mailbox.Post(() => _handedOver());
     }
 
-    public void OnServing(SimPeer peer, ReadProgress progress, PeerTicks ticks)
+    public void OnServing(SimPeer peer, ReadProgress progress, PeerTickFilter ticks)
     {
         peer.Ticks = ticks;
         Progress.Add(peer.RegionId, progress);
@@ -656,7 +656,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         mailbox.Post(() => at.Apply(regionId, entries, isAwaited));
     }
 
-    public void Read(SimPeer peer, IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions)
+    public void Read(SimPeer peer, IReadOnlyList<ReadTask> reads, IReadOnlyList<EvaluateCommandTask> decisions)
     {
         var snapshot = Engine.NewSnapshot();
         foreach (var task in reads)

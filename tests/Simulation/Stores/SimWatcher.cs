@@ -85,7 +85,7 @@ internal sealed class SimWatcher(StoreCluster cluster, WatchedKeys keys, WatchOp
                     .ToList();
                 if (leaders.Count == 0)
                     _state.Fail(span, "no leader");
-                else if (span.State != SpanState.Gone)
+                else if (span.State != WatchSpanState.Gone)
                     Subscribe(span, cluster.World.Pick(leaders), _state.Subscribe(span, region, response!.ReadIndex));
             }));
     }

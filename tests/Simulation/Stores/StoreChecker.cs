@@ -111,7 +111,7 @@ internal sealed class StoreChecker(StoreCluster cluster)
         var log = peer.DurableLog;
         // A peer without a journal has its region's initial term.
         var hardState = log?.HardState
-            ?? new HardState { Term = peer.Start.State is null ? 0 : RegionState.InitialLogTerm };
+            ?? new HardState { Term = peer.Start.State is null ? 0 : RegionTransitions.InitialLogTerm };
         Check(message.Term <= hardState.Term, () =>
             $"durability: {peer.Name} sends {message.MsgType} of term {message.Term}, "
             + $"and its journal knows term {hardState.Term}"
@@ -128,7 +128,10 @@ internal sealed class StoreChecker(StoreCluster cluster)
             $"durability: {peer.Name} votes for {vote} in term {message.Term}, "
             + $"and its journal knows a vote for {hardState.Vote}"
         );
-        var last = Math.Max(log?.LastIndex ?? 0, Math.Max(log?.Snapshot?.Index ?? 0, RegionState.InitialLogIndex));
+        var last = Math.Max(
+            log?.LastIndex ?? 0,
+            Math.Max(log?.Snapshot?.Index ?? 0, RegionTransitions.InitialLogIndex)
+        );
         Check(message.MsgType != MessageType.MsgAppendResponse || message.Index <= last, () =>
             $"durability: {peer.Name} acknowledges {message.Index}, and its journal ends at {last}"
         );
@@ -289,7 +292,7 @@ internal sealed class StoreChecker(StoreCluster cluster)
 
     private static bool IsTaking(DataState state, RegionLocalState local) =>
         local.Region.Peers.Count > 0
-        && !RegionState.IsMerged(local)
+        && !RegionTransitions.IsMerged(local)
         && (local.State != PeerState.Tombstone || state.Applied.ContainsKey(local.Region.Id));
 
     private void CheckDisjoint(SimStore store, string where, IReadOnlyList<Region> regions)
@@ -312,7 +315,7 @@ internal sealed class StoreChecker(StoreCluster cluster)
 
     // ---- start, destruction and crash
 
-    public void ObserveStart(SimStore store, PeerStart start)
+    public void ObserveStart(SimStore store, StoredPeerState start)
     {
         CheckRanges(store, store.Data.State);
         Check(start.State?.State == PeerState.Tombstone || !_destroyed.Contains((start.RegionId, start.Self.Id)), () =>
@@ -329,7 +332,7 @@ internal sealed class StoreChecker(StoreCluster cluster)
         _destroyed.Add((peer.RegionId, peer.Start.Self.Id));
         if (
             _merging.Remove((peer.Store.Id, peer.RegionId))
-            && !RegionState.IsMerged(peer.Store.Data.State.Regions[peer.RegionId])
+            && !RegionTransitions.IsMerged(peer.Store.Data.State.Regions[peer.RegionId])
         )
             cluster.World.Coverage.Count("merges: peers without a target destroyed");
         var synced = peer.Store.Data.Synced;

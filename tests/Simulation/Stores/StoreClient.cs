@@ -275,7 +275,7 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
                     responder.From(store),
                     cluster.Mode,
                     RequestScope.DefaultMaxResponseBytes,
-                    IRegionEvents.None
+                    IRegionEventListener.None
                 ));
         });
     }

@@ -90,7 +90,7 @@ internal sealed class StoreCluster
         };
         for (var id = 1ul; id <= (ulong)stores; id++)
         {
-            Resources[id] = new StoreResources(new ProposedWrites(100));
+            Resources[id] = new SharedPeerResources(new WriteTimestampCache(100));
             if (profile.HasSites)
                 Resources[id] = Resources[id] with { Topology = SimSites.TopologyOf(this, id, stores) };
             Stores.Add(new SimStore(this, id));
@@ -149,7 +149,7 @@ internal sealed class StoreCluster
     public WatchRun? Watches { get; }
     public PeerConfig PeerConfig { get; }
 
-    public Dictionary<ulong, StoreResources> Resources { get; } = [];
+    public Dictionary<ulong, SharedPeerResources> Resources { get; } = [];
     public List<SimStore> Stores { get; } = [];
     public IReadOnlyList<StoreClient> Clients { get; }
 

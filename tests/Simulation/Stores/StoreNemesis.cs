@@ -537,7 +537,7 @@ internal sealed class StoreNemesis
             regions = [.. _cluster.Pd.Regions.All.Select(r => r.Region)];
         var pairs = leaders
             .SelectMany(l => regions.Select(r => (Leader: l, Target: r)))
-            .Where(p => RegionState.CheckMerge(p.Leader.Shell.Peer!.Region, p.Target) is null)
+            .Where(p => RegionTransitions.CheckMerge(p.Leader.Shell.Peer!.Region, p.Target) is null)
             .ToList();
         if (pairs.Count == 0)
             return null;

@@ -340,7 +340,7 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
             var response = await AskReplicaAsync(get) ?? await AskAsync<GetResponse>(key, get);
             if (response is { Error: null })
                 return response.NotFound ? null : response.Value.ToStringUtf8();
-            if (response is not null && BelowSafePoint.Is(response.Error.Abort))
+            if (response is not null && BelowSafePointError.Is(response.Error.Abort))
                 throw new TooOldException();
             if (response?.Error.Locked is { } found)
                 await ResolveAsync(found, timestamp);

@@ -95,7 +95,7 @@ internal sealed class TxnCaller(StoreCluster cluster, string name) : IRegionCall
                     new Responder(this, store, answered),
                     cluster.Mode,
                     RequestScope.DefaultMaxResponseBytes,
-                    IRegionEvents.None
+                    IRegionEventListener.None
                 ));
         });
         _world.After(cluster.Timeout * 4, () => answered.TrySetResult(null));

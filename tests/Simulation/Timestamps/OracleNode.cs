@@ -35,7 +35,7 @@ internal sealed class OracleNode(World world, int id, double rate, TimeSpan orig
     /// </summary>
     public bool HasGoodWallClock => id % 2 == 0;
 
-    public LeaseTime LeaseNow =>
+    public LeaseClockReading LeaseNow =>
         new(Monotonic, DateTimeOffset.UnixEpoch.AddMilliseconds(HasGoodWallClock ? 0 : WallError) + world.Now);
 
     public long Wall

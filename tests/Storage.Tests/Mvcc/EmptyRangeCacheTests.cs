@@ -33,7 +33,7 @@ public sealed class EmptyRangeCacheTests : IDisposable
                 )
             )
             {
-                Assert.Equal(ScanStep.Row, scanner.MoveNext());
+                Assert.Equal(ScanStopReason.Row, scanner.MoveNext());
                 Assert.Equal(MvccRows.Key(Item(i)), scanner.Key);
             }
 
@@ -110,7 +110,7 @@ public sealed class EmptyRangeCacheTests : IDisposable
                     appliedIndex: timestamp
                 );
                 var found = new List<string>();
-                while (scanner.MoveNext() == ScanStep.Row)
+                while (scanner.MoveNext() == ScanStopReason.Row)
                 {
                     found.Add(Convert.ToHexString(scanner.Key));
                     // Other transactions write during the scan.
@@ -120,7 +120,7 @@ public sealed class EmptyRangeCacheTests : IDisposable
 
                 using var plain = new SnapshotScanner(snapshot, new ReadView(timestamp), start, []);
                 var expected = new List<string>();
-                while (plain.MoveNext() == ScanStep.Row)
+                while (plain.MoveNext() == ScanStopReason.Row)
                     expected.Add(Convert.ToHexString(plain.Key));
                 Assert.Equal(expected, found);
             }
@@ -196,7 +196,7 @@ public sealed class EmptyRangeCacheTests : IDisposable
                 appliedIndex: timestamp
             )
         )
-            while (scanner.MoveNext() == ScanStep.Row)
+            while (scanner.MoveNext() == ScanStopReason.Row)
                 found.Add(System.Text.Encoding.UTF8.GetString(Protocol.Keys.Memcomparable.Decode(scanner.Key)));
         moves = snapshot.Moves;
         return found;

@@ -119,9 +119,9 @@ public sealed class SnapshotReadTests : IDisposable
         _rows.Write("a", 11, new WriteRecord { Kind = WriteKind.Put, StartTs = 10 });
         using var snapshot = _rows.Snapshot();
         using var scanner = new SnapshotScanner(snapshot, new ReadView(20), [], [], keysOnly: true);
-        Assert.Equal(ScanStep.Row, scanner.MoveNext());
+        Assert.Equal(ScanStopReason.Row, scanner.MoveNext());
         Assert.Equal(ByteString.Empty, scanner.Row.Value);
-        Assert.Equal(ScanStep.End, scanner.MoveNext());
+        Assert.Equal(ScanStopReason.End, scanner.MoveNext());
     }
 
     [Fact]
@@ -132,8 +132,8 @@ public sealed class SnapshotReadTests : IDisposable
         _rows.Put("b", 10, 11, "one");
         using var snapshot = _rows.Snapshot();
         using var scanner = new SnapshotScanner(snapshot, new ReadView(20), [], []);
-        Assert.Equal(ScanStep.Paused, scanner.MoveNext(maxKeys: 8));
-        Assert.Equal(ScanStep.Row, scanner.MoveNext(maxKeys: 8));
+        Assert.Equal(ScanStopReason.Paused, scanner.MoveNext(maxKeys: 8));
+        Assert.Equal(ScanStopReason.Row, scanner.MoveNext(maxKeys: 8));
         Assert.Equal(11, scanner.KeysPassed);
     }
 
@@ -152,7 +152,7 @@ public sealed class SnapshotReadTests : IDisposable
         using var snapshot = _rows.Snapshot(onlyMemory: true);
         using var scanner = new SnapshotScanner(snapshot, new ReadView(20), [], [], isReverse, expectedKeys: 100);
         for (var i = 0; i < 100; i++)
-            Assert.Equal(ScanStep.Row, scanner.MoveNext());
+            Assert.Equal(ScanStopReason.Row, scanner.MoveNext());
         Assert.Equal(isReverse ? "key1900" : "key0099", UserKey(scanner.Key));
     }
 
@@ -336,7 +336,7 @@ public sealed class SnapshotReadTests : IDisposable
             };
             Assert.Equal(row, Describe(key, single.Read(key, view)));
         }
-        Assert.Equal(SnapshotRow.Nothing, reader.Read(MvccRows.Key("no such key"), view));
+        Assert.Equal(MvccGetResult.Nothing, reader.Read(MvccRows.Key("no such key"), view));
     }
 
     private static List<string> Scan(
@@ -348,12 +348,12 @@ public sealed class SnapshotReadTests : IDisposable
     {
         using var scanner = new SnapshotScanner(snapshot, view, [], [], isReverse, expectedKeys: expectedKeys);
         var rows = new List<string>();
-        while (scanner.MoveNext() == ScanStep.Row)
+        while (scanner.MoveNext() == ScanStopReason.Row)
             rows.Add(Describe(scanner.Key, scanner.Row));
         return rows;
     }
 
-    private static string Describe(ReadOnlySpan<byte> regionKey, SnapshotRow row) =>
+    private static string Describe(ReadOnlySpan<byte> regionKey, MvccGetResult row) =>
         UserKey(regionKey)
         + row switch
         {

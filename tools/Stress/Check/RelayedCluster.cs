@@ -11,7 +11,7 @@ namespace TiKvActors.Stress.Check;
 /// </summary>
 internal sealed class RelayedCluster : IAsyncDisposable
 {
-    private readonly List<StoreRelay> _relays;
+    private readonly List<StoreTcpProxy> _relays;
     private readonly SiteLayout? _sites;
     private readonly string _data;
     private readonly Func<IReadOnlyDictionary<int, NetworkEndpoint>> _clients;
@@ -31,7 +31,7 @@ internal sealed class RelayedCluster : IAsyncDisposable
         [
             .. Enumerable
                 .Range(1, options.Stores)
-                .Select(store => new StoreRelay(
+                .Select(store => new StoreTcpProxy(
                     Network,
                     store,
                     PlaygroundAddress.PortOf(store, options.PortOffset),
@@ -101,7 +101,7 @@ internal sealed class RelayedCluster : IAsyncDisposable
                 new[] { node.PdAddress, node.StoreAddress }.Select(address =>
                     (
                         Address: address,
-                        Relay: new StoreRelay(Network, node.Number, new Uri($"http://{address}").Port, ownerOf)
+                        Relay: new StoreTcpProxy(Network, node.Number, new Uri($"http://{address}").Port, ownerOf)
                     )
                 )
             )

@@ -21,7 +21,7 @@ public sealed class JournalCopy
 
     private readonly JournalCopyOptions _options;
     private readonly ActorSystem _system;
-    private readonly PluginStore _target;
+    private readonly PluginTables _target;
     private readonly IActorRef _sourceJournal;
     private readonly IActorRef? _sourceSnapshots;
     private readonly IActorRef _targetSnapshots;
@@ -42,7 +42,7 @@ public sealed class JournalCopy
             );
         _options = options;
         _system = system;
-        _target = PluginStore.Of(system, journal);
+        _target = PluginTables.Of(system, journal);
         _sourceJournal = plugins.JournalFor(options.Journal);
         _sourceSnapshots = options.SnapshotStore is null ? null : plugins.SnapshotStoreFor(options.SnapshotStore);
         _targetSnapshots = plugins.SnapshotStoreFor($"akka.persistence.snapshot-store.{options.TargetIdentifier}");

@@ -39,7 +39,7 @@ public sealed class TikvReadJournal
         var interval = config.GetTimeSpan("refresh-interval");
         if (interval < TimeSpan.FromMilliseconds(1))
             throw new ConfigurationException("the read journal's refresh-interval must be at least 1ms");
-        var store = PluginStore.Of(system, journal);
+        var store = PluginTables.Of(system, journal);
         var adapters = Akka.Persistence.Persistence.Instance.Apply(system).AdaptersFor(journal);
         _live = new(store, adapters, interval);
         _current = new(store, adapters, null);

@@ -42,7 +42,7 @@ internal static class BackupWorkerMessages
                 file.Name,
                 file.StoredBytes,
                 file.Sha256,
-                new RowSum(file.RowCount, file.RowBytes, file.Checksum)
+                new RowsChecksum(file.RowCount, file.RowBytes, file.Checksum)
             )
             : throw new BackupException("the message names no data file of a backup");
 

@@ -53,7 +53,11 @@ internal sealed class BackupWorkerPool(BulkClient cluster, TransferRoute route, 
     }
 
     /// <summary>Finds the nodes that can read a backup. Writes nothing.</summary>
-    public async Task ProbeForReadingAsync(IRowFiles source, IEnumerable<DataFile> all, CancellationToken cancellation)
+    public async Task ProbeForReadingAsync(
+        IBackupDataFiles source,
+        IEnumerable<DataFile> all,
+        CancellationToken cancellation
+    )
     {
         if (source is not BackupFiles files)
             Conclude("only a client replays a log");
@@ -63,9 +67,9 @@ internal sealed class BackupWorkerPool(BulkClient cluster, TransferRoute route, 
             await ProbeAsync(files, smallest, writes: false, cancellation);
     }
 
-    /// <inheritdoc cref="IRowFiles.VerifyAsync"/>
+    /// <inheritdoc cref="IBackupDataFiles.VerifyAsync"/>
     public Task VerifyAsync(
-        IRowFiles source,
+        IBackupDataFiles source,
         IReadOnlyList<DataFile> files,
         IProgress<TransferProgress>? progress,
         CancellationToken cancellation
@@ -213,7 +217,7 @@ internal sealed class BackupWorkerPool(BulkClient cluster, TransferRoute route, 
     {
         if (problem is not null && route == TransferRoute.Nodes)
             throw new RouteRefusedException(problem);
-        var stores = EnglishText.Count(_stores.Count, "store");
+        var stores = Plurals.Count(_stores.Count, "store");
         var way = _stores.IsEmpty
             ? "the data passes through this client"
             : $"the data moves directly between the location and {stores}";

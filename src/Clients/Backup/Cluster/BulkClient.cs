@@ -172,7 +172,7 @@ internal sealed class BulkClient(TikvClient client)
         {
             await shares.RunAsync(
                 Start("splitting regions", cancellation),
-                BatchItem.Of(group),
+                BatchKey.Of(group),
                 async (call, region, share) =>
                     await TrySplitAsync(call, range, region, share.Select(item => item.RequestKey)) ? [] : share
             );

@@ -37,7 +37,7 @@ internal sealed class PagedRowReader(
     /// that expire soon.
     /// </summary>
     /// <param name="importId">The import that has fenced the range; 0 if none.</param>
-    public static async Task<(RowSum Expected, RowSum Found)> CompareAsync(
+    public static async Task<(RowsChecksum Expected, RowsChecksum Found)> CompareAsync(
         BulkClient cluster,
         RowRange range,
         ReadOnlyMemory<byte> rows,
@@ -62,10 +62,10 @@ internal sealed class PagedRowReader(
                 PageBytes = uint.MaxValue,
             }
         );
-        var found = default(RowSum);
+        var found = default(RowsChecksum);
         while (reader.Rest is not null)
-            found += RowSum.Of(await reader.ReadAsync(cancellation));
-        return (RowSum.Of(rows.Span, aliveAt), found);
+            found += RowsChecksum.Of(await reader.ReadAsync(cancellation));
+        return (RowsChecksum.Of(rows.Span, aliveAt), found);
     }
 
     /// <summary>

@@ -11,7 +11,7 @@ using ZstdSharp;
 namespace TiKvActors.Backup.Format;
 
 /// <summary>Reads and writes the files of one backup (docs/internals/backup.md). Thread-safe.</summary>
-internal sealed partial class BackupFiles(IBackupStorage storage, string name, BackupKey? key) : IRowFiles
+internal sealed partial class BackupFiles(IBackupStorage storage, string name, BackupKey? key) : IBackupDataFiles
 {
     /// <summary>A data file ends with the page of rows that makes it this large, before compression.</summary>
     public const int FileBytes = 8 << 20;
@@ -234,11 +234,11 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     {
         var rows = new ArrayBufferWriter<byte>();
         PackedRow.Write(rows, "probe"u8, [], validUntil: 0);
-        return WriteRowsAsync(rows.WrittenMemory, RowSum.Of(rows.WrittenSpan), cancellation);
+        return WriteRowsAsync(rows.WrittenMemory, RowsChecksum.Of(rows.WrittenSpan), cancellation);
     }
 
     /// <param name="sum">The checksum that the stores have computed. A restore compares it with the rows.</param>
-    public Task<DataFile> WriteRowsAsync(ReadOnlyMemory<byte> rows, RowSum sum, CancellationToken cancellation)
+    public Task<DataFile> WriteRowsAsync(ReadOnlyMemory<byte> rows, RowsChecksum sum, CancellationToken cancellation)
     {
         var file = $"{Guid.NewGuid():N}.rows";
         _written.Enqueue(file);
@@ -248,7 +248,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     public async Task<DataFile> WriteRowsAsync(
         string file,
         ReadOnlyMemory<byte> rows,
-        RowSum sum,
+        RowsChecksum sum,
         CancellationToken cancellation
     )
     {
@@ -283,7 +283,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
             );
             using var decompressor = new Decompressor();
             var rows = buffer.AsMemory(0, decompressor.Unwrap(compressed.AsSpan(), buffer.AsSpan()));
-            return RowSum.Of(rows.Span) == file.Rows
+            return RowsChecksum.Of(rows.Span) == file.Rows
                 ? rows
                 : throw Damaged(file.Name, "its rows are not those that were read");
         }

@@ -23,7 +23,7 @@ internal sealed record LogSegment(string File, Manifest Manifest)
     /// <summary>Returns whether the segment's changes are from the history of a timeline.</summary>
     public bool IsIn(Timeline timeline) => timeline.Has(Manifest.Summary.Mark);
 
-    public TimelinePoint PointIn(string log) =>
+    public BackupHistoryPosition PointIn(string log) =>
         new(log, Manifest.Summary.ClusterId, To, Manifest.Summary.Mark, Manifest.Summary.Timeline);
 }
 

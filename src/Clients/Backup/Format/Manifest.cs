@@ -77,7 +77,8 @@ internal sealed record SavedKeyspace(uint Id, string Name, KeyspaceState State);
 /// <param name="Parts">In key order. In a complete backup they cover the range.</param>
 internal sealed record ManifestSection(RowRange Range, IReadOnlyList<SavedRange> Parts)
 {
-    public RowSum Sum() => Parts.Aggregate(default(RowSum), (sum, part) => sum + (part.File?.Rows ?? default));
+    public RowsChecksum Sum() =>
+        Parts.Aggregate(default(RowsChecksum), (sum, part) => sum + (part.File?.Rows ?? default));
 
     public RowRange RangeOf(SavedRange part) => Range with { Start = part.Start, End = part.End };
 
@@ -105,7 +106,7 @@ internal sealed record ManifestSection(RowRange Range, IReadOnlyList<SavedRange>
 internal sealed record SavedRange(ByteString Start, ByteString End, DataFile? File);
 
 /// <param name="Sha256">The hash of the file as it is stored.</param>
-internal sealed record DataFile(string Name, long StoredBytes, ByteString Sha256, RowSum Rows);
+internal sealed record DataFile(string Name, long StoredBytes, ByteString Sha256, RowsChecksum Rows);
 
 /// <param name="Content">Null if it is encrypted, and no key was given.</param>
 internal sealed record Manifest(ManifestSummary Summary, ManifestContent? Content, bool IsEncrypted)

@@ -72,7 +72,7 @@ internal sealed record RowRange(
                     End = KeyRanges.MinEnd(End, other.End),
                 }
             )
-            .OrderBy(part => part.Start, ByteStringOrder.Instance);
+            .OrderBy(part => part.Start, ByteStringComparer.Instance);
 
     /// <summary>Returns the parts that <see cref="Within"/> leaves.</summary>
     public IEnumerable<RowRange> Outside(IEnumerable<RowRange> others) =>
@@ -100,7 +100,7 @@ internal sealed record RowRange(
             Cf = ColumnFamily,
         };
 
-    public BackupSection ToSection(RowSum sum) =>
+    public BackupSection ToSection(RowsChecksum sum) =>
         new(
             Keyspace,
             Kind == KeyKind.Raw ? KeyKinds.Raw : KeyKinds.Transactional,

@@ -34,7 +34,7 @@ internal sealed class ImportChunkWriter(BulkClient cluster, Import import, ITran
         foreach (var (index, source) in sources.Index())
         {
             var chunk = await source.ReadAsync(cancellation);
-            var bytes = source.Stored?.File.RowBytes ?? RowSum.Of(chunk.Rows.Span).Bytes;
+            var bytes = source.Stored?.File.RowBytes ?? RowsChecksum.Of(chunk.Rows.Span).Bytes;
             total += bytes;
             // The regions may have lost a chunk since PD recorded it.
             if (index < done && await IsStoredAsync(cluster, chunk, import.Id, cancellation))

@@ -15,7 +15,7 @@ internal sealed record ImportChunkSource(
     BackupPart? Stored = null
 )
 {
-    public static ImportChunkSource Of(RowRange range, IRowFiles files, DataFile file) =>
+    public static ImportChunkSource Of(RowRange range, IBackupDataFiles files, DataFile file) =>
         new(
             async cancellation => new ImportChunk(range, await files.ReadRowsAsync(file, cancellation)),
             range.ToMessage(file)

@@ -21,13 +21,13 @@ internal sealed class RegionPreSplitter(BulkClient cluster, Action<string>? noti
     public static IEnumerable<ByteString> ChooseSplitKeys(
         RowRange range,
         IEnumerable<SizeSample> samples,
-        RegionSize size
+        TargetRegionSize size
     )
     {
         var keys = 0L;
         var bytes = 0L;
         var inside = samples.Where(sample => RegionKeys.Contains(range.Start.Span, range.End.Span, sample.Key.Span));
-        foreach (var sample in inside.OrderBy(sample => sample.Key, ByteStringOrder.Instance))
+        foreach (var sample in inside.OrderBy(sample => sample.Key, ByteStringComparer.Instance))
         {
             var fits = keys + sample.Keys <= size.Keys && bytes + sample.Bytes <= size.Bytes;
             if (keys > 0 && !fits && RequestLimits.CheckKey(sample.Key.Span) is null)
@@ -44,7 +44,7 @@ internal sealed class RegionPreSplitter(BulkClient cluster, Action<string>? noti
 
     public async Task RunAsync(ImportPlan plan, CancellationToken cancellation)
     {
-        var size = await RegionSize.OfAsync(cluster, cancellation);
+        var size = await TargetRegionSize.OfAsync(cluster, cancellation);
         foreach (var range in plan.Ranges.DistinctBy(range => range.Start))
         {
             if (ChooseSplitKeys(range, plan.Samples, size).Distinct().ToList() is not { Count: > 0 } keys)

@@ -101,7 +101,7 @@ internal sealed class BackupProgress(
             var sections = content.Sections.Select(s =>
                 s with
                 {
-                    Parts = [.. _parts[s.Range].OrderBy(p => p.Start, ByteStringOrder.Instance)],
+                    Parts = [.. _parts[s.Range].OrderBy(p => p.Start, ByteStringComparer.Instance)],
                 }
             );
             var current = content with { Sections = [.. sections] };

@@ -30,7 +30,7 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
     public async Task<long> RunAsync(IAsyncEnumerable<RawKeyValue> rows, CancellationToken cancellation)
     {
         var folder = options.TemporaryFolder ?? Path.GetTempPath();
-        var sampleBytes = (await RegionSize.OfAsync(cluster, cancellation)).Bytes / MinSamplesPerRegion;
+        var sampleBytes = (await TargetRegionSize.OfAsync(cluster, cancellation)).Bytes / MinSamplesPerRegion;
         using var sorter = Sorting(folder, () => new RowSorter(folder) { MaxSampleBytes = sampleBytes });
         var meter = new TransferMeter(options.Progress, "sort", totalBytes: 0);
         var now = (await cluster.ClockAsync(cancellation)).Time;

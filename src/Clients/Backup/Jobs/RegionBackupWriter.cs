@@ -55,8 +55,8 @@ internal sealed class RegionBackupWriter(
         var reader = new PagedRowReader(cluster, range, template, followers);
         var rows = new ArrayBufferWriter<byte>();
         var parts = new List<SavedRange>();
-        var ofFile = default(RowSum);
-        var ofRegion = default(RowSum);
+        var ofFile = default(RowsChecksum);
+        var ofRegion = default(RowsChecksum);
         ExportRowsResponse page;
         do
         {
@@ -70,8 +70,8 @@ internal sealed class RegionBackupWriter(
             if (page.RangeDeletedAt > timestamp)
                 throw new RangeDeletedException(range);
             rows.Write(page.Rows.Span);
-            ofFile += RowSum.Of(page);
-            ofRegion += RowSum.Of(page);
+            ofFile += RowsChecksum.Of(page);
+            ofRegion += RowsChecksum.Of(page);
             await meter.AddAndThrottleAsync((long)page.RowCount, (long)page.RowBytes, cancellation);
             if (page.HasMore && rows.WrittenCount < BackupFiles.FileBytes)
                 continue;

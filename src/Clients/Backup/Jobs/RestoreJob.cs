@@ -18,7 +18,7 @@ namespace TiKvActors.Backup.Jobs;
 internal sealed class RestoreJob
 {
     private readonly BulkClient _cluster;
-    private readonly IRowFiles _files;
+    private readonly IBackupDataFiles _files;
     private readonly RestoreOptions _options;
     private readonly Manifest _manifest;
     private readonly ManifestContent _content;
@@ -26,7 +26,7 @@ internal sealed class RestoreJob
 
     private readonly Dictionary<string, uint> _keyspaces = [];
 
-    private RestoreJob(BulkClient cluster, IRowFiles files, RestoreOptions options, Manifest manifest)
+    private RestoreJob(BulkClient cluster, IBackupDataFiles files, RestoreOptions options, Manifest manifest)
     {
         var content = manifest.Content!;
         _cluster = cluster;
@@ -75,7 +75,7 @@ internal sealed class RestoreJob
 
     public static async Task<RestoreJob> OpenAsync(
         BulkClient cluster,
-        IRowFiles files,
+        IBackupDataFiles files,
         Manifest manifest,
         RestoreOptions options,
         CancellationToken cancellation
@@ -160,8 +160,8 @@ internal sealed class RestoreJob
         var comparisons = new List<SectionComparison>();
         foreach (var section in _sections)
         {
-            var inBackup = default(RowSum);
-            var inCluster = default(RowSum);
+            var inBackup = default(RowsChecksum);
+            var inCluster = default(RowsChecksum);
             await Concurrently.ForEachAsync(
                 section.Parts.ToAsyncEnumerable(),
                 BackupFiles.Parallelism,

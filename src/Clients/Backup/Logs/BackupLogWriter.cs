@@ -88,7 +88,7 @@ internal sealed class BackupLogWriter(LogFiles log, ulong from, ulong segmentLen
             return;
         var name = LogFiles.NewDataFileName(_lastCommitTs);
         _files.Add(
-            await log.Rows.WriteRowsAsync(name, _rows.WrittenMemory, RowSum.Of(_rows.WrittenSpan), cancellation)
+            await log.Rows.WriteRowsAsync(name, _rows.WrittenMemory, RowsChecksum.Of(_rows.WrittenSpan), cancellation)
         );
         _storedBytes += _files[^1].StoredBytes;
         _rows.ResetWrittenCount();

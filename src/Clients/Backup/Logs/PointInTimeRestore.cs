@@ -16,7 +16,7 @@ internal static class PointInTimeRestore
     public static async Task<T> UseAsync<T>(
         BackupLocation location,
         RestoreOptions options,
-        Func<IRowFiles, Manifest, Task<T>> use,
+        Func<IBackupDataFiles, Manifest, Task<T>> use,
         CancellationToken cancellation
     )
     {
@@ -46,7 +46,7 @@ internal static class PointInTimeRestore
         {
             using var changes = new LatestChangeSorter(start, timestamp, folder);
             await ReadAsync(log, log.DataFilesOf(segments, start), changes, options.Progress, cancellation);
-            using var replayed = new ReplayedBackup(full, timestamp, changes, folder);
+            using var replayed = new PointInTimeBackup(full, timestamp, changes, folder);
             var last = segments.First(segment => segment.To >= timestamp).Manifest;
             var ranges = last.Content!.Sections.Select(s => s.Range)
                 .Where(range => options.Keyspace is null || range.Keyspace == options.Keyspace);

@@ -19,7 +19,7 @@ internal sealed record RestoreWindowFinder(
     /// <summary>The name by which a restore chooses this one of the <see cref="Branches"/>.</summary>
     public string BranchName { get; private init; } = Name;
 
-    public IEnumerable<TimelinePoint> Points => Segments.Select(segment => segment.PointIn(BranchName));
+    public IEnumerable<BackupHistoryPosition> Points => Segments.Select(segment => segment.PointIn(BranchName));
 
     /// <summary>The cluster's timeline at the end of the log. Empty if the log has no segments.</summary>
     public Timeline Timeline => Segments.MaxBy(segment => segment.To)?.Manifest.Summary.Timeline ?? new Timeline();

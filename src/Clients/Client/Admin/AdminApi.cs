@@ -36,7 +36,7 @@ public sealed class AdminApi
     // The command line, the console and backups use these. They return the protocol's messages, and throw a
     // ServerErrorException with the reason if the cluster refuses.
     internal RegionApi Regions => new(_cluster, Boundaries);
-    internal RegionBoundaries Boundaries => new(_cluster);
+    internal RegionKeyConverter Boundaries => new(_cluster);
     internal StoreApi Stores => new(_cluster);
     internal SchedulingApi Scheduling => new(_cluster);
     internal PlacementRuleApi Rules => new(_cluster, Boundaries);

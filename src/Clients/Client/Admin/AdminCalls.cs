@@ -13,7 +13,7 @@ internal static class AdminCalls
     public static string NodeAddress(string address) => Endpoint.Parse(address, Endpoint.ActorPort).ToString();
 
     public static Call StartRead(this ClusterConnection cluster, string what, CancellationToken cancellationToken) =>
-        cluster.Start(what, CallKind.Read, cancellationToken);
+        cluster.Start(what, RetrySafety.Read, cancellationToken);
 
     public static Task<T> AskPdAsync<T>(
         this ClusterConnection cluster,
@@ -38,7 +38,7 @@ internal static class AdminCalls
     )
         where T : class, IPdResponse
     {
-        var call = await cluster.StartAsync(what, CallKind.IdempotentWrite, cancellationToken).ConfigureAwait(false);
+        var call = await cluster.StartAsync(what, RetrySafety.IdempotentWrite, cancellationToken).ConfigureAwait(false);
         return await cluster.Pd.ChangeAsync<T>(call, build).ConfigureAwait(false);
     }
 
@@ -75,7 +75,7 @@ internal static class AdminCalls
     public static Task<T> AskNodeAsync<T>(
         this ClusterConnection cluster,
         string what,
-        CallKind kind,
+        RetrySafety kind,
         IMessage request,
         CancellationToken cancellationToken
     )

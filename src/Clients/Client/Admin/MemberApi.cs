@@ -18,7 +18,7 @@ internal sealed class MemberApi(ClusterConnection cluster)
     public Task<IReadOnlyList<Member>> ListAsync(CancellationToken cancellationToken = default) =>
         AskMembersAsync(
             "listing the members",
-            CallKind.Read,
+            RetrySafety.Read,
             new MetaMembersRequest { List = new() },
             cancellationToken
         );
@@ -34,7 +34,7 @@ internal sealed class MemberApi(ClusterConnection cluster)
     ) =>
         AskMembersAsync(
             $"addition of member {id}",
-            CallKind.IdempotentWrite,
+            RetrySafety.IdempotentWrite,
             new MetaMembersRequest
             {
                 Add = new() { Id = id, Address = AdminCalls.NodeAddress(address) },
@@ -47,7 +47,7 @@ internal sealed class MemberApi(ClusterConnection cluster)
     public Task<IReadOnlyList<Member>> RemoveAsync(ulong id, CancellationToken cancellationToken = default) =>
         AskMembersAsync(
             $"removal of member {id}",
-            CallKind.IdempotentWrite,
+            RetrySafety.IdempotentWrite,
             new MetaMembersRequest { Remove = new() { Id = id } },
             cancellationToken
         );
@@ -65,7 +65,7 @@ internal sealed class MemberApi(ClusterConnection cluster)
     ) =>
         AskMembersAsync(
             $"replacement of member {oldId}",
-            CallKind.IdempotentWrite,
+            RetrySafety.IdempotentWrite,
             new MetaMembersRequest
             {
                 Replace = new()
@@ -80,7 +80,7 @@ internal sealed class MemberApi(ClusterConnection cluster)
 
     private async Task<IReadOnlyList<Member>> AskMembersAsync(
         string what,
-        CallKind kind,
+        RetrySafety kind,
         MetaMembersRequest request,
         CancellationToken cancellationToken
     )

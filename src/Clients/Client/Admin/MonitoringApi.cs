@@ -18,14 +18,14 @@ internal sealed class MonitoringApi(ClusterConnection cluster)
     ) =>
         cluster.AskNodeAsync<ClusterReport>(
             "report of the cluster",
-            CallKind.Read,
+            RetrySafety.Read,
             new ClusterReportRequest { Nodes = parts },
             cancellationToken
         );
 
     /// <summary>Returns the load or size of key ranges over time.</summary>
     public Task<HeatMap> GetHeatMapAsync(HeatMapRequest request, CancellationToken cancellationToken = default) =>
-        cluster.AskNodeAsync<HeatMap>("heat map", CallKind.Read, request, cancellationToken);
+        cluster.AskNodeAsync<HeatMap>("heat map", RetrySafety.Read, request, cancellationToken);
 
     /// <summary>Changes the log level of a node until its process exits.</summary>
     /// <param name="node">HOST:PORT of the node's actor protocol.</param>
@@ -36,7 +36,7 @@ internal sealed class MonitoringApi(ClusterConnection cluster)
         var response = await cluster
             .AskNodeAsync<SetLogLevelResponse>(
                 $"change of the log level of node {node}",
-                CallKind.IdempotentWrite,
+                RetrySafety.IdempotentWrite,
                 request,
                 cancellationToken
             )

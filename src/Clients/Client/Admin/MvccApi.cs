@@ -20,7 +20,7 @@ internal sealed class MvccApi(ClusterConnection cluster)
     {
         var call = cluster.StartRead("reading the versions of a key", cancellationToken);
         await cluster.ConnectAsync(call).ConfigureAwait(false);
-        var requestKey = RegionBoundaries.RequestKey(cluster.TxnKeys, key);
+        var requestKey = RegionKeyConverter.RequestKey(cluster.TxnKeys, key);
         var response = await cluster
             .TxnRouter.SendAsync<MvccGetByKeyResponse>(call, requestKey, () =>
                 new MvccGetByKeyRequest { Key = requestKey }

@@ -14,7 +14,7 @@ internal sealed class NodeApi(ClusterConnection cluster)
     public Task<ClusterStateResponse> ListAsync(CancellationToken cancellationToken = default) =>
         cluster.AskNodeAsync<ClusterStateResponse>(
             "listing the nodes",
-            CallKind.Read,
+            RetrySafety.Read,
             new ClusterStateRequest(),
             cancellationToken
         );
@@ -32,7 +32,7 @@ internal sealed class NodeApi(ClusterConnection cluster)
     {
         var request = new SafeToStopRequest { Address = AdminCalls.NodeAddress(node) };
         var response = await cluster
-            .AskNodeAsync<SafeToStopResponse>($"check of node {node}", CallKind.Read, request, cancellationToken)
+            .AskNodeAsync<SafeToStopResponse>($"check of node {node}", RetrySafety.Read, request, cancellationToken)
             .ConfigureAwait(false);
         return response.Reasons;
     }
@@ -79,7 +79,7 @@ internal sealed class NodeApi(ClusterConnection cluster)
         var response = await cluster
             .AskNodeAsync<ClusterChangeResponse>(
                 $"removal of node {node}",
-                CallKind.IdempotentWrite,
+                RetrySafety.IdempotentWrite,
                 request,
                 cancellationToken
             )

@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Client.Admin;
 
-internal sealed class PlacementRuleApi(ClusterConnection cluster, RegionBoundaries boundaries)
+internal sealed class PlacementRuleApi(ClusterConnection cluster, RegionKeyConverter boundaries)
 {
     /// <summary>Lists the rules in the order in which they apply.</summary>
     public async Task<IReadOnlyList<PlacementRuleInfo>> ListAsync(CancellationToken cancellationToken = default)

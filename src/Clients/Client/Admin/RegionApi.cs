@@ -10,7 +10,7 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Admin;
 
-internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boundaries)
+internal sealed class RegionApi(ClusterConnection cluster, RegionKeyConverter boundaries)
 {
     private static readonly TimeSpan _firstVerificationPause = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan _maxVerificationPause = TimeSpan.FromMilliseconds(250);
@@ -125,24 +125,26 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
         var space = boundaries.KeysOf(kind);
         var router = space is TxnKeySpace ? cluster.TxnRouter : cluster.Router;
         var regions = new ConcurrentDictionary<ulong, Protocol.Metapb.Region>();
-        foreach (var group in RegionBatcher.GroupSplitKeys(keys.Select(key => RegionBoundaries.RequestKey(space, key))))
+        foreach (
+            var group in RegionBatcher.GroupSplitKeys(keys.Select(key => RegionKeyConverter.RequestKey(space, key)))
+        )
         {
             // Each group of keys has its own timeout.
             await new RegionBatcher(router, cluster.Environment)
-                .RunAsync(Begin(), BatchItem.Of(group), SplitAsync)
+                .RunAsync(Begin(), BatchKey.Of(group), SplitAsync)
                 .ConfigureAwait(false);
         }
 
         return
         [
             .. regions
-                .Values.OrderBy(r => r.StartKey, ByteStringOrder.Instance)
+                .Values.OrderBy(r => r.StartKey, ByteStringComparer.Instance)
                 .Select(r => boundaries.Describe(r, null)),
         ];
 
-        Call Begin() => cluster.Start(operation, CallKind.ConditionalWrite, cancellationToken);
+        Call Begin() => cluster.Start(operation, RetrySafety.ConditionalWrite, cancellationToken);
 
-        async Task<IReadOnlyList<BatchItem>> SplitAsync(Call part, CachedRegion region, IReadOnlyList<BatchItem> share)
+        async Task<IReadOnlyList<BatchKey>> SplitAsync(Call part, CachedRegion region, IReadOnlyList<BatchKey> share)
         {
             var inside = share.Select(i => i.RequestKey).Where(key => key != region.Start).ToList();
             if (inside.Count == 0)
@@ -224,7 +226,7 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
     /// <param name="fillsLostRanges">
     /// Whether to create empty regions for the ranges of which no replica is left. Their data is lost permanently.
     /// </param>
-    public async Task<RegionRecovery> RecoverAsync(
+    public async Task<UnsafeRecoveryStatus> RecoverAsync(
         IReadOnlyCollection<ulong> storeIds,
         bool isConfirmed,
         bool fillsLostRanges = false,
@@ -244,7 +246,7 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
                 cancellationToken
             )
             .ConfigureAwait(false);
-        return new RegionRecovery(
+        return new UnsafeRecoveryStatus(
             reply.WaitsForStoreIds,
             [.. reply.Regions.Select(r => boundaries.Describe(r, null))],
             [.. reply.LostRanges.Select(r => boundaries.DescribeRange(r.StartKey, r.EndKey))],
@@ -313,7 +315,7 @@ internal sealed record RegionFilter
 /// </param>
 /// <param name="LostRanges">The key ranges of which no replica is left. They have no region id and no peers.</param>
 /// <param name="WithoutLeader">How many of the other regions have no leader yet.</param>
-internal sealed record RegionRecovery(
+internal sealed record UnsafeRecoveryStatus(
     IReadOnlyList<ulong> WaitsForStores,
     IReadOnlyList<RegionInfo> Regions,
     IReadOnlyList<RegionInfo> LostRanges,

@@ -94,7 +94,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
     /// </summary>
     /// <param name="progress">Receives the part that is done, from 0 to 1.</param>
     /// <exception cref="ConnectionFailedException">The store does not exist, or does not respond.</exception>
-    public async Task<StoreCompaction> CompactAsync(
+    public async Task<CompactionResult> CompactAsync(
         ulong storeId,
         IProgress<double>? progress = null,
         CancellationToken cancellationToken = default
@@ -111,7 +111,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
         }
 
         return state.Error.Length == 0
-            ? new StoreCompaction(state.BytesBefore, state.BytesNow)
+            ? new CompactionResult(state.BytesBefore, state.BytesNow)
             : throw new ServerErrorException($"store {storeId} was not compacted completely: {state.Error}");
     }
 
@@ -138,7 +138,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
             return await cluster
                 .AskNodeAsync<CompactStoreResponse>(
                     $"compaction of store {storeId}",
-                    CallKind.Read,
+                    RetrySafety.Read,
                     request,
                     cancellationToken
                 )
@@ -163,4 +163,4 @@ internal sealed class StoreApi(ClusterConnection cluster)
 }
 
 /// <summary>The size of a store's SST files and WALs before and after a compaction.</summary>
-internal readonly record struct StoreCompaction(ulong BytesBefore, ulong BytesAfter);
+internal readonly record struct CompactionResult(ulong BytesBefore, ulong BytesAfter);

@@ -31,7 +31,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
         var endpoints = Endpoint.ParseList(options.Endpoints);
         _transport = start(options);
         Pd = new PdClient(endpoints, _transport, Environment);
-        Nodes = new NodeClient(Pd, _transport);
+        Nodes = new NodeAdminClient(Pd, _transport);
         Timestamps = new TimestampClient(Pd, _transport.Callers, Environment);
         Timeline = new TimelineClient(Pd, Timestamps, Environment);
     }
@@ -40,7 +40,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
 
     public PdClient Pd { get; }
 
-    public NodeClient Nodes { get; }
+    public NodeAdminClient Nodes { get; }
 
     public RawKeySpace Keys => Cluster.Keys;
 
@@ -102,7 +102,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
 
     /// <summary>Starts a call, and connects within its timeout if necessary.</summary>
     /// <inheritdoc cref="OpenAsync" path="/exception"/>
-    public ValueTask<Call> StartAsync(CallDescription operation, CallKind kind, CancellationToken cancellation)
+    public ValueTask<Call> StartAsync(CallDescription operation, RetrySafety kind, CancellationToken cancellation)
     {
         var call = Start(operation, kind, cancellation);
         return _parts is null ? ConnectFirstAsync(call) : new(call);
@@ -128,17 +128,17 @@ internal sealed class ClusterConnection : IAsyncDisposable
         _parts = Cluster with { KeyKind = identity.KeyKind };
     }
 
-    public Call Start(CallDescription operation, CallKind kind, CancellationToken cancellation) =>
+    public Call Start(CallDescription operation, RetrySafety kind, CancellationToken cancellation) =>
         new(operation, kind, Environment.Options.CallTimeout, Environment, cancellation);
 
     /// <returns>The first of <paramref name="count"/> consecutive timestamps.</returns>
     public async Task<ulong> GetTimestampsAsync(int count, CancellationToken cancellation)
     {
-        var call = await StartAsync("getting a timestamp", CallKind.Read, cancellation).ConfigureAwait(false);
+        var call = await StartAsync("getting a timestamp", RetrySafety.Read, cancellation).ConfigureAwait(false);
         return await Timestamps.GetAsync(count, call).ConfigureAwait(false);
     }
 
-    public PageSize NewPageSize() => new(Environment.Options.ScanPagePairs, Environment.Options.ScanPageBytes);
+    public ScanPageSizer NewPageSize() => new(Environment.Options.ScanPagePairs, Environment.Options.ScanPageBytes);
 
     public ValueTask DisposeAsync()
     {

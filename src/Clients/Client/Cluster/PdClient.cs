@@ -14,7 +14,7 @@ namespace TiKvActors.Client.Cluster;
 /// must go to the leader of PD, and the other PD members name that leader. Thread-safe.
 /// </summary>
 internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport transport, ClientEnvironment environment)
-    : IPdCalls
+    : IPdClient
 {
     /// <summary>
     /// The number of times that all endpoints may refuse connections before the client gives up. Several attempts allow
@@ -336,7 +336,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         try
         {
             var response = await transport
-                .AskAsync(address, request, new DeliveryState(), attempt)
+                .AskAsync(address, request, new RequestSendState(), attempt)
                 .ConfigureAwait(false);
             return response is TResponse { Header: not null } expected
                 ? new(expected, null)

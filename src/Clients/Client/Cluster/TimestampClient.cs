@@ -30,7 +30,10 @@ internal sealed class TimestampClient(PdClient pd, IContinuationQueue callers, C
             : (ulong)
                 TimestampLayout.Compose(
                     latest.Physical
-                        + (long)(LeaseTime.Read(environment.Time).Monotonic - latest.At.Monotonic).TotalMilliseconds,
+                        + (long)
+                            (
+                                LeaseClockReading.Read(environment.Time).Monotonic - latest.At.Monotonic
+                            ).TotalMilliseconds,
                     0
                 );
 
@@ -65,7 +68,7 @@ internal sealed class TimestampClient(PdClient pd, IContinuationQueue callers, C
     {
         var latest = _latest;
         var past = (ulong)TimestampLayout.Compose((long)age.TotalMilliseconds, 0);
-        var now = LeaseTime.Read(environment.Time);
+        var now = LeaseClockReading.Read(environment.Time);
         var since = latest is null ? TimeSpan.MaxValue : now.Since(latest.At);
         if (latest is null || since >= age)
             return await GetAsync(1, call).ConfigureAwait(false) - past;
@@ -139,7 +142,7 @@ internal sealed class TimestampClient(PdClient pd, IContinuationQueue callers, C
             throw call.Refused(
                 $"PD returned {response.Count} timestamps instead of {count}: does it run another version?"
             );
-        _latest = new ClockReading(highest.Physical, highest.Logical, LeaseTime.Read(environment.Time));
+        _latest = new ClockReading(highest.Physical, highest.Logical, LeaseClockReading.Read(environment.Time));
         var next = TimestampLayout.Compose(highest.Physical, highest.Logical) - count + 1;
         foreach (var waiter in batch)
         {
@@ -164,9 +167,9 @@ internal sealed class TimestampClient(PdClient pd, IContinuationQueue callers, C
     private TimeSpan Remaining(Waiter waiter) =>
         environment.Options.CallTimeout - environment.Time.GetElapsedTime(waiter.WaitingSince);
 
-    private sealed record ClockReading(long Physical, long Logical, LeaseTime At);
+    private sealed record ClockReading(long Physical, long Logical, LeaseClockReading At);
 
-    private sealed class Waiter : QueuedResult<ulong>
+    private sealed class Waiter : QueuedCompletionSource<ulong>
     {
         private readonly Call _call;
         private readonly CancellationTokenRegistration _cancelled;

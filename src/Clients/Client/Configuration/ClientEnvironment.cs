@@ -104,7 +104,7 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
 
     public override bool IsUndetermined(Exception exception) => exception is UndeterminedException;
 
-    public override Exception TimedOut(CallTimeout timeout)
+    public override Exception TimedOut(CallTimeoutInfo timeout)
     {
         var (operation, limit, tries, (problem, text, _), replicas) = timeout;
         var message = $"{operation} did not finish within {limit} ({tries}; last: {text})";

@@ -9,7 +9,7 @@ namespace TiKvActors.Client.Locks;
 /// <param name="RequestedAt">
 /// The holder's clocks before it asked for the lease, and so before the lease began.
 /// </param>
-internal sealed record LeaseGrant(LockHolder Holder, LeaseTime RequestedAt);
+internal sealed record LeaseGrant(LockHolder Holder, LeaseClockReading RequestedAt);
 
 /// <summary>
 /// Changes the <see cref="DistributedLockState"/> of one lock. Each change is an idempotent transaction. Thread-safe.
@@ -33,7 +33,7 @@ internal sealed partial class DistributedLockStore(
     /// <summary>Returns how much longer a holder may rely on a lease.</summary>
     public TimeSpan TimeLeft(LeaseGrant grant) => options.LeaseDuration - options.Renewal - AgeOf(grant);
 
-    public TimeSpan AgeOf(LeaseGrant grant) => LeaseTime.Read(options.TimeProvider).Since(grant.RequestedAt);
+    public TimeSpan AgeOf(LeaseGrant grant) => LeaseClockReading.Read(options.TimeProvider).Since(grant.RequestedAt);
 
     public TimeoutException TimedOut(TimeSpan? timeout) => new($"the lock \"{name}\" was still taken after {timeout}");
 
@@ -169,7 +169,7 @@ internal sealed partial class DistributedLockStore(
         client.Transactions.RunAsync(
             async transaction =>
             {
-                var requestedAt = LeaseTime.Read(options.TimeProvider);
+                var requestedAt = LeaseClockReading.Read(options.TimeProvider);
                 var before = Parse(await transaction.GetAsync(_key, cancellationToken).ConfigureAwait(false));
                 var after = step(before, (long)transaction.StartTimestamp, TimeOf(transaction.StartTimestamp));
                 if (ReferenceEquals(after, before))

@@ -23,7 +23,9 @@ internal sealed partial class RawClient
             async () =>
             {
                 var operation = new CallDescription("batch get of", Count: keys.Count);
-                var call = await cluster.StartAsync(operation, CallKind.Read, cancellationToken).ConfigureAwait(false);
+                var call = await cluster
+                    .StartAsync(operation, RetrySafety.Read, cancellationToken)
+                    .ConfigureAwait(false);
                 var items = ItemsOf(keys);
                 var values = new byte[]?[keys.Count];
                 await Batcher
@@ -39,7 +41,7 @@ internal sealed partial class RawClient
                                 .ConfigureAwait(false);
                             if (response is null)
                                 return share;
-                            BatchItem.TakeValues(share, response.Pairs, values);
+                            BatchKey.TakeValues(share, response.Pairs, values);
                             return [];
                         },
                         hasLargeResponses: true
@@ -69,19 +71,19 @@ internal sealed partial class RawClient
 
                 var operation = new CallDescription($"batch put of {pairs.Count} pairs{PartialWriteNote}");
                 var call = await cluster
-                    .StartAsync(operation, CallKind.IdempotentWrite, cancellationToken)
+                    .StartAsync(operation, RetrySafety.IdempotentWrite, cancellationToken)
                     .ConfigureAwait(false);
                 var last = new Dictionary<ByteString, int>();
                 for (var i = 0; i < pairs.Count; i++)
                     last[Keys.ToRequestKey(pairs[i].Key.Span)] = i;
-                var items = last.Select(e => new BatchItem(
+                var items = last.Select(e => new BatchKey(
                         e.Value,
                         e.Key,
                         e.Key.Length + pairs[e.Value].Value.Length + PairOverheadBytes
                     ))
                     .ToList();
 
-                KvPair Pair(BatchItem item) =>
+                KvPair Pair(BatchKey item) =>
                     new() { Key = item.RequestKey, Value = ByteString.CopyFrom(pairs[item.Index].Value.Span) };
                 await Batcher
                     .RunAsync(call, items, async (part, region, share) =>
@@ -113,7 +115,7 @@ internal sealed partial class RawClient
             {
                 var operation = new CallDescription($"batch delete of {keys.Count} keys{PartialWriteNote}");
                 var call = await cluster
-                    .StartAsync(operation, CallKind.IdempotentWrite, cancellationToken)
+                    .StartAsync(operation, RetrySafety.IdempotentWrite, cancellationToken)
                     .ConfigureAwait(false);
                 await Batcher
                     .RunAsync(call, ItemsOf(keys), async (part, region, share) =>
@@ -133,13 +135,13 @@ internal sealed partial class RawClient
     private static int Count<T>(IReadOnlyList<T> items, [CallerArgumentExpression(nameof(items))] string name = "") =>
         items?.Count ?? throw new ArgumentNullException(name);
 
-    private List<BatchItem> ItemsOf(IReadOnlyList<TikvBytes> keys)
+    private List<BatchKey> ItemsOf(IReadOnlyList<TikvBytes> keys)
     {
-        var items = new List<BatchItem>(keys.Count);
+        var items = new List<BatchKey>(keys.Count);
         foreach (var key in keys)
         {
             Check(RequestLimits.CheckKey(key.Span));
-            items.Add(new BatchItem(items.Count, Keys.ToRequestKey(key.Span), key.Length + PairOverheadBytes));
+            items.Add(new BatchKey(items.Count, Keys.ToRequestKey(key.Span), key.Length + PairOverheadBytes));
         }
         return items;
     }

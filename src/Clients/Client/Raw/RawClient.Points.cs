@@ -28,7 +28,11 @@ internal sealed partial class RawClient
             Check(RequestLimits.CheckEntry(key.Span, value.Length));
             var seconds = TtlSeconds(ttl);
             var call = await cluster
-                .StartAsync(new CallDescription("put of key", key.Memory), CallKind.IdempotentWrite, cancellationToken)
+                .StartAsync(
+                    new CallDescription("put of key", key.Memory),
+                    RetrySafety.IdempotentWrite,
+                    cancellationToken
+                )
                 .ConfigureAwait(false);
             var requestKey = Keys.ToRequestKey(key.Span);
             var copy = ByteString.CopyFrom(value.Span);
@@ -49,7 +53,7 @@ internal sealed partial class RawClient
             var call = await cluster
                 .StartAsync(
                     new CallDescription("delete of key", key.Memory),
-                    CallKind.IdempotentWrite,
+                    RetrySafety.IdempotentWrite,
                     cancellationToken
                 )
                 .ConfigureAwait(false);
@@ -75,7 +79,7 @@ internal sealed partial class RawClient
             var call = await cluster
                 .StartAsync(
                     new CallDescription("compare-and-swap of key", key.Memory),
-                    CallKind.ConditionalWrite,
+                    RetrySafety.ConditionalWrite,
                     cancellationToken
                 )
                 .ConfigureAwait(false);
@@ -102,7 +106,11 @@ internal sealed partial class RawClient
         {
             Check(RequestLimits.CheckKey(key.Span));
             var call = await cluster
-                .StartAsync(new CallDescription("reading the TTL of key", key.Memory), CallKind.Read, cancellationToken)
+                .StartAsync(
+                    new CallDescription("reading the TTL of key", key.Memory),
+                    RetrySafety.Read,
+                    cancellationToken
+                )
                 .ConfigureAwait(false);
             var requestKey = Keys.ToRequestKey(key.Span);
             var response = await Router
@@ -122,7 +130,7 @@ internal sealed partial class RawClient
     {
         Check(RequestLimits.CheckKey(key.Span));
         var call = await cluster
-            .StartAsync(new CallDescription("get of key", key.Memory), CallKind.Read, cancellationToken)
+            .StartAsync(new CallDescription("get of key", key.Memory), RetrySafety.Read, cancellationToken)
             .ConfigureAwait(false);
         var requestKey = Keys.ToRequestKey(key.Span);
         var response = await Router

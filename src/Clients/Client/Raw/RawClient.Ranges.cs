@@ -14,7 +14,7 @@ internal sealed partial class RawClient
         {
             var operation = new CallDescription($"delete of range {Describe(start, end)}{PartialWriteNote}");
             var call = await cluster
-                .StartAsync(operation, CallKind.IdempotentWrite, cancellationToken)
+                .StartAsync(operation, RetrySafety.IdempotentWrite, cancellationToken)
                 .ConfigureAwait(false);
             await ForEachRegionAsync<RawDeleteRangeResponse>(
                     call,
@@ -34,7 +34,7 @@ internal sealed partial class RawClient
         {
             var total = new RawChecksum();
             var operation = new CallDescription($"checksum of range {Describe(start, end)}");
-            var call = await cluster.StartAsync(operation, CallKind.Read, cancellationToken).ConfigureAwait(false);
+            var call = await cluster.StartAsync(operation, RetrySafety.Read, cancellationToken).ConfigureAwait(false);
             await ForEachRegionAsync<RawChecksumResponse>(
                     call,
                     start,

@@ -48,7 +48,7 @@ internal sealed partial class RawClient
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        await cluster.StartAsync("starting a scan", CallKind.Read, cancellationToken).ConfigureAwait(false);
+        await cluster.StartAsync("starting a scan", RetrySafety.Read, cancellationToken).ConfigureAwait(false);
         var cursor = new ScanCursor(
             Keys.ToRequestStart(range.Start.Span),
             Keys.ToRequestEnd(range.End.Span),
@@ -71,14 +71,14 @@ internal sealed partial class RawClient
     private async Task<RawScanResponse> NextPageAsync(
         ScanCursor cursor,
         RawRange range,
-        PageSize size,
+        ScanPageSizer size,
         int left,
         ScanOptions options,
         CancellationToken cancellationToken
     )
     {
         var from = options.Reverse ? range.End : range.Start;
-        var call = cluster.Start(new CallDescription("scan from", from.Memory), CallKind.Read, cancellationToken);
+        var call = cluster.Start(new CallDescription("scan from", from.Memory), RetrySafety.Read, cancellationToken);
         while (true)
         {
             var region = await cursor.LocateAsync(Router, call).ConfigureAwait(false);

@@ -55,7 +55,7 @@ internal sealed class HeartBeat : IDisposable
     /// </summary>
     private Task BeatOnceAsync(CancellationToken end)
     {
-        var call = _cluster.Start("heartbeat of a transaction", CallKind.Read, end, _cluster.Options.LockTtl / 2);
+        var call = _cluster.Start("heartbeat of a transaction", RetrySafety.Read, end, _cluster.Options.LockTtl / 2);
         return _cluster.Router.SendAsync<TxnHeartBeatResponse>(call, _primary, () => new TxnHeartBeatRequest
             {
                 PrimaryLock = _primary,

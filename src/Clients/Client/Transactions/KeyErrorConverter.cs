@@ -46,7 +46,7 @@ internal static class KeyErrorConverter
             _ when IsLostLock(error.Abort) => new TxnRetryableException(
                 "a lock of the transaction has expired, and another client removed it: run the transaction again"
             ),
-            _ when BelowSafePoint.Is(error.Abort) => new SnapshotTooOldException(
+            _ when BelowSafePointError.Is(error.Abort) => new SnapshotTooOldException(
                 $"the snapshot is too old ({error.Abort}): start again with a new one"
             ),
             { Retryable.Length: > 0 } => new TxnRetryableException(

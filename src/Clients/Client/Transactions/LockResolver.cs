@@ -110,7 +110,7 @@ internal sealed class LockResolver
             return;
         _cluster.Background.Run(async () =>
         {
-            var call = _cluster.Start("resolving locks", CallKind.Read, CancellationToken.None);
+            var call = _cluster.Start("resolving locks", RetrySafety.Read, CancellationToken.None);
             try
             {
                 await _transactions.ResolveAsync(new Requests(_cluster, call), locks, status).ConfigureAwait(false);
@@ -123,7 +123,7 @@ internal sealed class LockResolver
     }
 
     /// <summary>Sends requests within the deadline of a call.</summary>
-    private sealed class Requests(TxnContext cluster, Call call) : ILockRequests
+    private sealed class Requests(TxnContext cluster, Call call) : ILockResolverClient
     {
         public Task<T> SendAsync<T>(ByteString key, Func<IRegionRequest> build)
             where T : class, IRegionResponse =>
@@ -136,7 +136,7 @@ internal sealed class LockResolver
         ) =>
             cluster.SendAllAsync(
                 call.ForAuxiliaryRequests(),
-                BatchItem.Of(keys),
+                BatchKey.Of(keys),
                 some => InModeOf(some.First(), build(some)),
                 take
             );

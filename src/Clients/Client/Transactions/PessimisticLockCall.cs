@@ -65,7 +65,7 @@ internal sealed class PessimisticLockCall(
     /// <returns>The lock of each key, in the order of the keys.</returns>
     public async Task<AcquiredLock[]> RunAsync()
     {
-        var items = BatchItem.Of(wanted.Select(one => one.Key));
+        var items = BatchKey.Of(wanted.Select(one => one.Key));
         // Usually, no other transaction has written any of the keys since the snapshot.
         if (await TryAsync(items, readTs).ConfigureAwait(false))
             return _taken;
@@ -82,7 +82,7 @@ internal sealed class PessimisticLockCall(
     }
 
     /// <returns>False if a key was written after <paramref name="forUpdateTs"/>.</returns>
-    private async Task<bool> TryAsync(IReadOnlyList<BatchItem> items, ulong forUpdateTs)
+    private async Task<bool> TryAsync(IReadOnlyList<BatchKey> items, ulong forUpdateTs)
     {
         _forUpdateTs = forUpdateTs;
         _conflict = null;
@@ -90,11 +90,7 @@ internal sealed class PessimisticLockCall(
         return _conflict is null;
     }
 
-    private async Task<IReadOnlyList<BatchItem>> LockAsync(
-        Call part,
-        CachedRegion region,
-        IReadOnlyList<BatchItem> share
-    )
+    private async Task<IReadOnlyList<BatchKey>> LockAsync(Call part, CachedRegion region, IReadOnlyList<BatchKey> share)
     {
         var asked = cluster.Time.GetTimestamp();
         var storeWait = _isBlocked ? StoreWait : FirstStoreWait;
@@ -143,7 +139,7 @@ internal sealed class PessimisticLockCall(
         return share;
     }
 
-    private void RecordLocks(PessimisticLockResponse response, IReadOnlyList<BatchItem> share)
+    private void RecordLocks(PessimisticLockResponse response, IReadOnlyList<BatchKey> share)
     {
         if (_isForced)
         {
@@ -166,7 +162,7 @@ internal sealed class PessimisticLockCall(
         }
     }
 
-    private PessimisticLockRequest Request(IReadOnlyList<BatchItem> share, TimeSpan storeWait) =>
+    private PessimisticLockRequest Request(IReadOnlyList<BatchKey> share, TimeSpan storeWait) =>
         new()
         {
             Mutations = { share.Select(i => new Mutation { Op = Op.PessimisticLock, Key = i.RequestKey }) },

@@ -49,7 +49,7 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs)
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation, _end.Token);
         var operation = new CallDescription("locking", Count: wanted.Count);
-        var call = cluster.Start(operation, CallKind.Lock, stop.Token, wait + cluster.Options.CallTimeout);
+        var call = cluster.Start(operation, RetrySafety.Lock, stop.Token, wait + cluster.Options.CallTimeout);
         await call.WaitAsync(_released).ConfigureAwait(false);
         var keys = wanted.Select(one => one.Key);
         var answered = Request(keys, primary);
@@ -120,7 +120,7 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs)
     {
         lock (_gate)
         {
-            var items = BatchItem.Of(keys.Where(_requested.Contains));
+            var items = BatchKey.Of(keys.Where(_requested.Contains));
             _requested.ExceptWith(items.Select(item => item.RequestKey));
             if (_requested.Count == 0)
                 Forget();
@@ -130,7 +130,7 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs)
         }
     }
 
-    private async Task ReleaseAsync(IReadOnlyList<BatchItem> items, Task answered)
+    private async Task ReleaseAsync(IReadOnlyList<BatchKey> items, Task answered)
     {
         if (!answered.IsCompleted)
         {
@@ -142,9 +142,9 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs)
         await SendReleaseAsync(items).ConfigureAwait(false);
     }
 
-    private Task SendReleaseAsync(IReadOnlyList<BatchItem> items) =>
+    private Task SendReleaseAsync(IReadOnlyList<BatchKey> items) =>
         cluster.SendAllAsync(
-            cluster.Start("release of locks", CallKind.Read, CancellationToken.None),
+            cluster.Start("release of locks", RetrySafety.Read, CancellationToken.None),
             items,
             share => new PessimisticRollbackRequest
             {

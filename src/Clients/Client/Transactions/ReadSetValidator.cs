@@ -26,7 +26,7 @@ internal sealed class ReadSetValidator(TxnContext cluster, ulong startTs, List<R
     /// <exception cref="TxnRetryableException">Something has changed, or is about to.</exception>
     public Task RunAsync(Call call, ulong commitTs)
     {
-        var items = ranges.Select((range, i) => new BatchItem(i, range.Start, range.Start.Length + range.End.Length));
+        var items = ranges.Select((range, i) => new BatchKey(i, range.Start, range.Start.Length + range.End.Length));
         return cluster.Shares.RunAsync(call, [.. items], (part, region, share) =>
             CheckAsync(part, region, share, commitTs)
         );
@@ -34,10 +34,10 @@ internal sealed class ReadSetValidator(TxnContext cluster, ulong startTs, List<R
 
     /// <param name="share">The key of each item is where the rest of its range begins.</param>
     /// <returns>The ranges that are not checked to their ends.</returns>
-    private async Task<IReadOnlyList<BatchItem>> CheckAsync(
+    private async Task<IReadOnlyList<BatchKey>> CheckAsync(
         Call call,
         CachedRegion region,
-        IReadOnlyList<BatchItem> share,
+        IReadOnlyList<BatchKey> share,
         ulong commitTs
     )
     {
@@ -60,7 +60,7 @@ internal sealed class ReadSetValidator(TxnContext cluster, ulong startTs, List<R
         }
     }
 
-    private CheckReadsRequest Request(CachedRegion region, IReadOnlyList<BatchItem> share, ulong commitTs)
+    private CheckReadsRequest Request(CachedRegion region, IReadOnlyList<BatchKey> share, ulong commitTs)
     {
         var request = new CheckReadsRequest { StartVersion = startTs, CommitVersion = commitTs };
         foreach (var item in share)
@@ -73,7 +73,7 @@ internal sealed class ReadSetValidator(TxnContext cluster, ulong startTs, List<R
     }
 
     /// <param name="reached">The keys below this one are checked; all keys if it is empty.</param>
-    private List<BatchItem> Rest(IReadOnlyList<BatchItem> share, ByteString reached) =>
+    private List<BatchKey> Rest(IReadOnlyList<BatchKey> share, ByteString reached) =>
         [
             .. share
                 .Where(item => RegionKeys.CompareEnds(ranges[item.Index].End.Span, reached.Span) > 0)

@@ -70,7 +70,7 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
                     .StartReadAsync(new CallDescription("batch get of", Count: keys.Count), cancellationToken)
                     .ConfigureAwait(false);
                 var items = keys.Select(
-                        (key, i) => new BatchItem(i, cluster.RequestKey(key), key.Length + KeyOverheadBytes)
+                        (key, i) => new BatchKey(i, cluster.RequestKey(key), key.Length + KeyOverheadBytes)
                     )
                     .ToList();
                 var values = new byte[]?[keys.Count];
@@ -106,7 +106,7 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
                                     .ConfigureAwait(false)
                             )
                                 return share;
-                            BatchItem.TakeValues(share, response.Pairs, values);
+                            BatchKey.TakeValues(share, response.Pairs, values);
                             return [];
                         },
                         hasLargeResponses: true
@@ -170,7 +170,7 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
             {
                 var call = cluster.Start(
                     new CallDescription("scan from", (options.Reverse ? end : start).Memory),
-                    CallKind.Read,
+                    RetrySafety.Read,
                     cancellationToken
                 );
                 var page = cluster.Telemetry.ObserveAsync("txn.scan", () =>
@@ -192,7 +192,7 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
     private async Task<RepeatedField<KvPair>> NextPageAsync(
         Call call,
         ScanCursor cursor,
-        PageSize size,
+        ScanPageSizer size,
         long left,
         ScanOptions options
     )

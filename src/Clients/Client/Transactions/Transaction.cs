@@ -258,7 +258,7 @@ internal sealed class Transaction : ITransaction
                 if (_writes.Primary is not { } primary)
                     return;
                 var isNew = StartTimestamp == 0;
-                var call = _cluster.Start("starting a commit", CallKind.Read, cancellationToken);
+                var call = _cluster.Start("starting a commit", RetrySafety.Read, cancellationToken);
                 var startTs = await _start.EnsureTimestampAsync(call).ConfigureAwait(false);
                 var committer = new TwoPhaseCommitter(
                     _cluster,
@@ -441,7 +441,7 @@ internal sealed class Transaction : ITransaction
         try
         {
             await foreach (
-                var pair in OwnWrites.OverlayAsync(snapshot, own, options, _cluster.Keys).ConfigureAwait(false)
+                var pair in WriteBufferOverlay.OverlayAsync(snapshot, own, options, _cluster.Keys).ConfigureAwait(false)
             )
             {
                 progress?.Reach(_cluster.Keys.ToRequestKey(pair.Key));

@@ -42,7 +42,7 @@ internal sealed class TransactionSnapshot(TxnContext cluster, Snapshot start)
     {
         if (HasReads || _newerLock is not { } newer)
             return;
-        var call = cluster.Start("creating a snapshot", CallKind.Read, cancellation);
+        var call = cluster.Start("creating a snapshot", RetrySafety.Read, cancellation);
         var now = await cluster.TimestampAsync(call).ConfigureAwait(false);
         // A store may have chosen a commit timestamp that PD has not reached yet.
         while (now < newer.Timestamp)

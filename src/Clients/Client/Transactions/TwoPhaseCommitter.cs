@@ -40,7 +40,7 @@ internal sealed class TwoPhaseCommitter
     private readonly ulong _startTs;
     private readonly ulong _deadline;
     private readonly List<BufferedKey> _keys;
-    private readonly List<BatchItem> _items;
+    private readonly List<BatchKey> _items;
 
     /// <summary>The highest timestamp of the transaction's pessimistic locks; 0 in an optimistic transaction.</summary>
     private readonly ulong _forUpdateTs;
@@ -81,11 +81,11 @@ internal sealed class TwoPhaseCommitter
         _primary = primary;
         _deadline = deadline;
         _check = check;
-        _items = new List<BatchItem>(keys.Count);
+        _items = new List<BatchKey>(keys.Count);
         var keyBytes = 0L;
         foreach (var own in keys)
         {
-            var item = new BatchItem(
+            var item = new BatchKey(
                 _items.Count,
                 own.RequestKey,
                 own.RequestKey.Length + own.Value.Length + MutationOverheadBytes
@@ -106,7 +106,7 @@ internal sealed class TwoPhaseCommitter
 
     private IEnumerable<ByteString> Secondaries => AllKeys.Where(key => key != _primary);
 
-    private bool IsPrimary(BatchItem item) => item.RequestKey == _primary;
+    private bool IsPrimary(BatchKey item) => item.RequestKey == _primary;
 
     private bool IsLarge =>
         _bytes > _cluster.Options.MaxBatchBytes
@@ -128,7 +128,7 @@ internal sealed class TwoPhaseCommitter
         using var heartBeat = !IsPessimistic && IsLarge ? new HeartBeat(_cluster, _primary, _startTs) : null;
         var prewrite = _cluster.Start(
             new CallDescription("commit of", Count: _keys.Count),
-            _fitsAsyncCommit ? CallKind.IdempotentWrite : CallKind.Read,
+            _fitsAsyncCommit ? RetrySafety.IdempotentWrite : RetrySafety.Read,
             cancellation,
             Timeout
         );
@@ -173,10 +173,10 @@ internal sealed class TwoPhaseCommitter
     /// </summary>
     private TimeSpan Timeout => _cluster.Options.CallTimeout * (1 + _items.Count / 10_000 + _bytes / (8 << 20));
 
-    private async Task<IReadOnlyList<BatchItem>> PrewriteAsync(
+    private async Task<IReadOnlyList<BatchKey>> PrewriteAsync(
         Call call,
         CachedRegion region,
-        IReadOnlyList<BatchItem> share
+        IReadOnlyList<BatchKey> share
     )
     {
         var isWhole = _fitsAsyncCommit && share.Count == _items.Count;
@@ -207,7 +207,7 @@ internal sealed class TwoPhaseCommitter
         return share;
     }
 
-    private PrewriteRequest Prewrite(IReadOnlyList<BatchItem> share, bool isWhole)
+    private PrewriteRequest Prewrite(IReadOnlyList<BatchKey> share, bool isWhole)
     {
         var request = new PrewriteRequest
         {
@@ -262,7 +262,7 @@ internal sealed class TwoPhaseCommitter
     {
         var call = _cluster.Start(
             new CallDescription("commit of", Count: _keys.Count),
-            CallKind.IdempotentWrite,
+            RetrySafety.IdempotentWrite,
             cancellation,
             _cluster.Options.CallTimeout * (1 + (_check?.Keys ?? 0) / 1_000_000)
         );
@@ -343,7 +343,7 @@ internal sealed class TwoPhaseCommitter
     private ulong CommitLocksInBackground(ulong commitTs, IEnumerable<ByteString> locked)
     {
         _cluster.Locks.NoteOwnCommit(_startTs, _primary, commitTs);
-        var keys = BatchItem.Of(locked);
+        var keys = BatchKey.Of(locked);
         if (keys.Count > 0)
             _cluster.Background.Run(() =>
                 _cluster.SendAllAsync(StartBackgroundCall("commit of secondary locks"), keys, share => new CommitRequest
@@ -396,7 +396,7 @@ internal sealed class TwoPhaseCommitter
     {
         var call = _cluster.Start(
             "looking up the outcome of a commit",
-            CallKind.Read,
+            RetrySafety.Read,
             CancellationToken.None,
             _cluster.Options.AttemptTimeout
         );
@@ -421,11 +421,11 @@ internal sealed class TwoPhaseCommitter
         _cluster.Background.Run(() =>
             _cluster.SendAllAsync(
                 StartBackgroundCall("rollback"),
-                BatchItem.Of(AllKeys),
+                BatchKey.Of(AllKeys),
                 share => new BatchRollbackRequest { StartVersion = _startTs, Keys = { share } }
             )
         );
 
     private Call StartBackgroundCall(string what) =>
-        _cluster.Start(what, CallKind.Read, CancellationToken.None, Timeout);
+        _cluster.Start(what, RetrySafety.Read, CancellationToken.None, Timeout);
 }

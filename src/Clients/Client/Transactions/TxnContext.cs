@@ -69,18 +69,18 @@ internal sealed class TxnContext
             var other => throw new InvalidRequestException($"isolation level {other} is unknown"),
         };
 
-    public PageSize NewPageSize() => _connection.NewPageSize();
+    public ScanPageSizer NewPageSize() => _connection.NewPageSize();
 
     public Call Start(
         CallDescription operation,
-        CallKind kind,
+        RetrySafety kind,
         CancellationToken cancellation,
         TimeSpan? timeout = null
     ) => new(operation, kind, timeout ?? Options.CallTimeout, _connection.Environment, cancellation);
 
     /// <inheritdoc cref="ClusterConnection.StartAsync"/>
     public ValueTask<Call> StartReadAsync(CallDescription operation, CancellationToken cancellation) =>
-        _connection.StartAsync(operation, CallKind.Read, cancellation);
+        _connection.StartAsync(operation, RetrySafety.Read, cancellation);
 
     public Task<ulong> TimestampAsync(Call call) => _connection.Timestamps.GetAsync(1, call);
 
@@ -140,10 +140,10 @@ internal sealed class TxnContext
             ? throw new InvalidRequestException(problem)
             : Keys.ToRequestKey(key.Span);
 
-    /// <inheritdoc cref="ILockRequests.SendAllAsync"/>
+    /// <inheritdoc cref="ILockResolverClient.SendAllAsync"/>
     public Task SendAllAsync(
         Call call,
-        IReadOnlyList<BatchItem> items,
+        IReadOnlyList<BatchKey> items,
         Func<IEnumerable<ByteString>, IRegionRequest> build,
         Action<IRegionResponse, int>? take = null
     ) => Shares.RunAsync(call, items, async (part, region, share) =>

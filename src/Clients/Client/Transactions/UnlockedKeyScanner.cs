@@ -45,7 +45,7 @@ internal static class UnlockedKeyScanner
         CancellationToken cancellation
     )
     {
-        var call = cluster.Start("looking for locked keys", CallKind.Read, cancellation);
+        var call = cluster.Start("looking for locked keys", RetrySafety.Read, cancellation);
         var now = await cluster.ApproximateNowAsync(call).ConfigureAwait(false);
         var locks = new List<LockInfo>();
         await cluster

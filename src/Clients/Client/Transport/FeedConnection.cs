@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Cdcpb;
 namespace TiKvActors.Client.Transport;
 
 /// <summary>Receives the events of one subscription, on the thread that reads the stream. Must not wait.</summary>
-internal interface ISubscriber
+internal interface IFeedSubscriber
 {
     void Receive(Event received);
 
@@ -28,7 +28,7 @@ internal sealed class FeedConnection
     private readonly Channel<ChangeDataRequest> _requests = Channel.CreateUnbounded<ChangeDataRequest>(
         new() { SingleReader = true }
     );
-    private readonly Dictionary<ulong, ISubscriber> _subscribers = [];
+    private readonly Dictionary<ulong, IFeedSubscriber> _subscribers = [];
     private readonly Lock _gate = new();
     private volatile NodeUnreachableException? _failure;
     private ulong _lastRequestId;
@@ -43,7 +43,7 @@ internal sealed class FeedConnection
     public bool HasEnded => _failure is not null;
 
     /// <summary>Gives the request its id, and sends it.</summary>
-    public void Subscribe(ChangeDataRequest request, ISubscriber subscriber)
+    public void Subscribe(ChangeDataRequest request, IFeedSubscriber subscriber)
     {
         lock (_gate)
         {

@@ -43,7 +43,7 @@ internal sealed class GrpcConnection : IDisposable
     /// The connection failed or broke, or the server refuses the call.
     /// </exception>
     /// <exception cref="OperationCanceledException">The attempt ended first.</exception>
-    public async Task<IMessage> CallAsync(IMessage request, DeliveryState delivery, CallAttempt attempt)
+    public async Task<IMessage> CallAsync(IMessage request, RequestSendState delivery, AttemptCancellation attempt)
     {
         try
         {

@@ -15,7 +15,7 @@ namespace TiKvActors.Client.Transport;
 /// <param name="Delivery">
 /// Records that the request is sent. That happens when gRPC serializes it, which it does once there is a connection.
 /// </param>
-internal sealed record UnaryRequest(IMessage Message, DeliveryState Delivery);
+internal sealed record UnaryRequest(IMessage Message, RequestSendState Delivery);
 
 /// <summary>The gRPC methods of all requests that are sent as unary calls, and the streams.</summary>
 internal static class GrpcMethods

@@ -28,8 +28,8 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
     public Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        DeliveryState delivery,
-        CallAttempt attempt
+        RequestSendState delivery,
+        AttemptCancellation attempt
     )
     {
         if (_isClosed)
@@ -55,8 +55,8 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
     public async Task<IMessage> AskAsync(
         string address,
         IMessage request,
-        DeliveryState delivery,
-        CallAttempt attempt
+        RequestSendState delivery,
+        AttemptCancellation attempt
     ) =>
         request is TsoRequest timestamps
             ? await PdAt(address).Timestamps.AskAsync(timestamps, attempt).ConfigureAwait(false)
@@ -76,8 +76,8 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
         Store store,
         StoreConnection connection,
         IRegionRequest request,
-        DeliveryState delivery,
-        CallAttempt attempt
+        RequestSendState delivery,
+        AttemptCancellation attempt
     )
     {
         try

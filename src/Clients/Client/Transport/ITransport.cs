@@ -22,7 +22,7 @@ internal interface ITransport : IStoreTransport, IAsyncDisposable
     /// The connection failed or broke, or the node refuses the call.
     /// </exception>
     /// <exception cref="OperationCanceledException">The attempt ended first.</exception>
-    Task<IMessage> AskAsync(string address, IMessage request, DeliveryState delivery, CallAttempt attempt);
+    Task<IMessage> AskAsync(string address, IMessage request, RequestSendState delivery, AttemptCancellation attempt);
 }
 
 /// <summary>A node could not be reached, or did not accept a request.</summary>

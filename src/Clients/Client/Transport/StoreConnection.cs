@@ -113,7 +113,11 @@ internal sealed class StoreConnection : IAsyncDisposable
     /// <summary>Sends a request as a unary call, because it cannot be part of a batch.</summary>
     /// <exception cref="NodeUnreachableException">The connection failed or broke.</exception>
     /// <exception cref="OperationCanceledException">The attempt ended first.</exception>
-    public async Task<IMessage> CallAsync(IRegionRequest request, DeliveryState delivery, CallAttempt attempt)
+    public async Task<IMessage> CallAsync(
+        IRegionRequest request,
+        RequestSendState delivery,
+        AttemptCancellation attempt
+    )
     {
         Interlocked.Increment(ref _calls);
         try

@@ -8,12 +8,12 @@ namespace TiKvActors.Client.Transport;
 internal sealed class StreamedRequest(
     IRegionRequest request,
     int bytes,
-    DeliveryState delivery,
-    CallAttempt attempt,
+    RequestSendState delivery,
+    AttemptCancellation attempt,
     PendingRequestLimiter pending,
     StoreConnection connection,
     IContinuationQueue callers
-) : QueuedResult<IRegionResponse>(callers)
+) : QueuedCompletionSource<IRegionResponse>(callers)
 {
     private long _writtenAt;
 
@@ -21,9 +21,9 @@ internal sealed class StreamedRequest(
 
     public int Bytes => bytes;
 
-    public DeliveryState Delivery => delivery;
+    public RequestSendState Delivery => delivery;
 
-    public CallAttempt Attempt => attempt;
+    public AttemptCancellation Attempt => attempt;
 
     /// <summary>The id of the request on the connection; 0 until it is sent.</summary>
     public ulong Id { get; set; }

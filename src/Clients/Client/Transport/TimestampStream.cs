@@ -15,7 +15,7 @@ internal sealed class TimestampStream(GrpcConnection connection)
 
     /// <exception cref="NodeUnreachableException">The connection failed or broke, or PD refuses.</exception>
     /// <exception cref="OperationCanceledException">The attempt ended first.</exception>
-    public async Task<TsoResponse> AskAsync(TsoRequest request, CallAttempt attempt)
+    public async Task<TsoResponse> AskAsync(TsoRequest request, AttemptCancellation attempt)
     {
         await _turn.WaitAsync(attempt.Token).ConfigureAwait(false);
         var answered = false;

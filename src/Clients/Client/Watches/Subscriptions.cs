@@ -109,7 +109,7 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
 
     private void Subscribe(WatchSpan span, CachedRegion region, string address, ulong readIndex)
     {
-        if (span.State == SpanState.Gone)
+        if (span.State == WatchSpanState.Gone)
             return;
         var subscription = new Subscription(
             this,
@@ -150,7 +150,7 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
         WatchSpan span,
         FeedConnection connection,
         ChangeDataRequest request
-    ) : ISubscriber
+    ) : IFeedSubscriber
     {
         public WatchSpan Span => span;
 

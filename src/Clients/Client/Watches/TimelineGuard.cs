@@ -75,7 +75,7 @@ internal sealed class TimelineGuard(
 
     private async Task<GetTimelineResponse> CheckAsync(ulong timestamp, CancellationToken cancellation)
     {
-        var call = cluster.Start("reading the timeline", CallKind.Read, cancellation);
+        var call = cluster.Start("reading the timeline", RetrySafety.Read, cancellation);
         var asking = _known is null
             ? cluster.Timeline.GetAsync(call)
             : cluster.Timeline.GetCoveringAsync(timestamp, call);

@@ -22,7 +22,7 @@ internal sealed class WatchSpan(ByteString start, ByteString end)
     /// <summary>Whether the next raw rows follow a gap.</summary>
     public bool NeedsReset { get; set; }
 
-    public SpanState State { get; set; }
+    public WatchSpanState State { get; set; }
 
     /// <summary>The number of subscriptions that have ended since the last one that became live.</summary>
     public int Failures { get; set; }
@@ -31,7 +31,7 @@ internal sealed class WatchSpan(ByteString start, ByteString end)
     public string? Blocker { get; set; }
 }
 
-internal enum SpanState
+internal enum WatchSpanState
 {
     Unsubscribed,
 
@@ -56,7 +56,7 @@ internal sealed class WatchSpans
     public void Reset(IEnumerable<(ByteString Start, ByteString End)> ranges, ulong resolvedTs)
     {
         foreach (var span in All)
-            span.State = SpanState.Gone;
+            span.State = WatchSpanState.Gone;
         _byStart.Clear();
         foreach (var (start, end) in ranges)
             Release(_byStart[start] = new WatchSpan(start, end) { ResolvedTs = resolvedTs });
@@ -67,7 +67,7 @@ internal sealed class WatchSpans
     {
         while (_idle.TryDequeue(out var span))
         {
-            if (span.State != SpanState.Gone)
+            if (span.State != WatchSpanState.Gone)
                 return span;
         }
 
@@ -77,7 +77,7 @@ internal sealed class WatchSpans
     /// <summary>Records that a span needs a new subscription.</summary>
     public void Release(WatchSpan span)
     {
-        span.State = SpanState.Unsubscribed;
+        span.State = WatchSpanState.Unsubscribed;
         _idle.Enqueue(span);
     }
 
@@ -101,13 +101,13 @@ internal sealed class WatchSpans
         // Going back before a range deletion would lose the history.
         while (
             !span.End.IsEmpty
-            && _byStart.GetValueOrDefault(span.End) is { State: SpanState.Unsubscribed } next
+            && _byStart.GetValueOrDefault(span.End) is { State: WatchSpanState.Unsubscribed } next
             && RegionKeys.CompareEnds(next.End.Span, regionEnd.Span) <= 0
             && Math.Max(span.RangeDeletionTs, next.RangeDeletionTs) <= Math.Min(span.ResolvedTs, next.ResolvedTs)
         )
         {
             _byStart.Remove(next.Start);
-            next.State = SpanState.Gone;
+            next.State = WatchSpanState.Gone;
             span.End = next.End;
             span.ResolvedTs = Math.Min(span.ResolvedTs, next.ResolvedTs);
             span.RangeDeletionTs = Math.Max(span.RangeDeletionTs, next.RangeDeletionTs);

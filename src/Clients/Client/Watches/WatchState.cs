@@ -58,7 +58,7 @@ internal sealed class WatchState
     /// </summary>
     public bool NeedsTimestamp => !_hasBegun && !_options.Raw && IsLive;
 
-    private bool IsLive => Spans.All.All(span => span.State == SpanState.Live);
+    private bool IsLive => Spans.All.All(span => span.State == WatchSpanState.Live);
 
     /// <returns>The first progress mark.</returns>
     public WatchUpdate Begin(ulong timestamp)
@@ -77,7 +77,7 @@ internal sealed class WatchState
     public ChangeDataRequest Subscribe(WatchSpan span, Region region, ulong readIndex)
     {
         Spans.Fit(span, _keys.Space.FromRegionKey(region.EndKey));
-        span.State = SpanState.Requested;
+        span.State = WatchSpanState.Requested;
         return new ChangeDataRequest
         {
             Header = new Header { ClusterId = _clusterId },
@@ -103,7 +103,7 @@ internal sealed class WatchState
     /// <exception cref="TikvException">The watch can't continue.</exception>
     public void Receive(WatchSpan span, Event received)
     {
-        if (span.State == SpanState.Gone)
+        if (span.State == WatchSpanState.Gone)
             return;
         switch (received.EventCase)
         {
@@ -131,9 +131,9 @@ internal sealed class WatchState
     /// <summary>Records that a span's subscription has ended, or could not begin.</summary>
     public void Fail(WatchSpan span, string waitingFor)
     {
-        if (span.State == SpanState.Gone)
+        if (span.State == WatchSpanState.Gone)
             return;
-        span.NeedsReset |= _options.Raw && _hasBegun && span.State is SpanState.CatchingUp or SpanState.Live;
+        span.NeedsReset |= _options.Raw && _hasBegun && span.State is WatchSpanState.CatchingUp or WatchSpanState.Live;
         _owesMark |= span.NeedsReset;
         span.Blocker = waitingFor;
         span.Failures++;
@@ -171,15 +171,15 @@ internal sealed class WatchState
         _hasProgressed = false;
         if (!isWaiting)
             return null;
-        var last = Spans.All.MinBy(span => (span.State == SpanState.Live, span.ResolvedTs, span.Blocker is null))!;
+        var last = Spans.All.MinBy(span => (span.State == WatchSpanState.Live, span.ResolvedTs, span.Blocker is null))!;
         var keys = _keys.UserKeyOf(last.Start) is { IsEmpty: false } first
             ? $"the keys from {KeyText.Brief(first.Span)}"
             : "the first keys";
         var waitingFor = last.Blocker
             ?? last.State switch
             {
-                SpanState.Unsubscribed => $"the leader of {keys}",
-                SpanState.Live => $"a safe timestamp of {keys}, which needs PD and most of their replicas",
+                WatchSpanState.Unsubscribed => $"the leader of {keys}",
+                WatchSpanState.Live => $"a safe timestamp of {keys}, which needs PD and most of their replicas",
                 _ => $"a store to read the past changes of {keys}",
             };
         return new WatchUpdate(UpdateKind.Waiting, [], _cursor) { WaitingFor = waitingFor };
@@ -187,7 +187,7 @@ internal sealed class WatchState
 
     private void Receive(WatchSpan span, IEnumerable<Row> rows)
     {
-        if (span.State == SpanState.Requested)
+        if (span.State == WatchSpanState.Requested)
         {
             if (span.NeedsReset)
                 _changes.Add(
@@ -196,7 +196,7 @@ internal sealed class WatchState
                         EndKey = _keys.UserKeyOf(span.End),
                     }
                 );
-            span.State = SpanState.CatchingUp;
+            span.State = WatchSpanState.CatchingUp;
             span.NeedsReset = false;
             span.Blocker = null;
             Accepted++;
@@ -206,7 +206,7 @@ internal sealed class WatchState
         {
             if (row.Type == Event.Types.LogType.Initialized)
             {
-                span.State = SpanState.Live;
+                span.State = WatchSpanState.Live;
                 span.Failures = 0;
             }
             else if (_hasBegun)

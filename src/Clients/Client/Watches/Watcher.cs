@@ -143,7 +143,7 @@ internal sealed class Watcher(
                 $"the cursor is from cluster {from.ClusterId}, but this is {cluster.Pd.ClusterId}"
             );
         var now = await cluster.GetTimestampsAsync(1, cancellation).ConfigureAwait(false);
-        var call = cluster.Start("reading the timeline", CallKind.Read, cancellation);
+        var call = cluster.Start("reading the timeline", RetrySafety.Read, cancellation);
         var timeline = (await cluster.Timeline.GetAsync(call).ConfigureAwait(false)).Timeline;
         if (timeline.CheckInHistory(from.Era, from.Timestamp) is { } reason)
             throw HistoryLostException.After(from.Timestamp, reason);

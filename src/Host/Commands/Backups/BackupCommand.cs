@@ -17,7 +17,7 @@ internal sealed class BackupCommand
     private delegate Task Run(
         ParseResult parsed,
         BackupLocation location,
-        TransferDisplay display,
+        TransferProgressPrinter display,
         CancellationToken cancellation
     );
 
@@ -303,7 +303,7 @@ internal sealed class BackupCommand
     private async Task<(string? Backup, IReadOnlyList<BackupLogInfo> Logs)> ChooseAsync(
         ParseResult parsed,
         BackupLocation location,
-        TransferDisplay display,
+        TransferProgressPrinter display,
         CancellationToken cancellation
     )
     {
@@ -343,7 +343,7 @@ internal sealed class BackupCommand
             async (parsed, cancellation) =>
             {
                 using var location = _flags.OpenLocation(parsed);
-                using var display = new TransferDisplay(parsed.InvocationConfiguration.Error);
+                using var display = new TransferProgressPrinter(parsed.InvocationConfiguration.Error);
                 await run(parsed, location, display, cancellation);
                 return ExitCode.Done;
             }

@@ -147,7 +147,7 @@ internal sealed class BackupFlags
             _ => KeyKinds.All,
         };
 
-    public RestoreOptions ReadRestoreOptions(ParseResult parsed, TransferDisplay display) =>
+    public RestoreOptions ReadRestoreOptions(ParseResult parsed, TransferProgressPrinter display) =>
         new()
         {
             Name = parsed.GetValue(Name),

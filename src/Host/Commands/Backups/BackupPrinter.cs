@@ -14,7 +14,7 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
     public static string Amount(long keys, long bytes, TimeSpan took) =>
         string.Create(
             CultureInfo.InvariantCulture,
-            $"{keys:N0} {EnglishText.Plural(keys, "key")}, {Sizes.Text(bytes)}, in {took.TotalSeconds:0.0} s"
+            $"{keys:N0} {Plurals.Plural(keys, "key")}, {Sizes.Text(bytes)}, in {took.TotalSeconds:0.0} s"
         );
 
     public void List(IReadOnlyList<BackupInfo> backups)

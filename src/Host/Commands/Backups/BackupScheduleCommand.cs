@@ -129,7 +129,7 @@ internal static class BackupScheduleCommand
             info = await schedules.RunAsync(info.Schedule.Name, cancellation);
             if (!parsed.GetValue(noWait))
             {
-                using var display = new TransferDisplay(parsed.InvocationConfiguration.Error);
+                using var display = new TransferProgressPrinter(parsed.InvocationConfiguration.Error);
                 info = await WaitAsync(schedules, info, display, cancellation);
             }
 
@@ -142,7 +142,7 @@ internal static class BackupScheduleCommand
     private static async Task<BackupScheduleInfo> WaitAsync(
         BackupScheduleApi schedules,
         BackupScheduleInfo info,
-        TransferDisplay display,
+        TransferProgressPrinter display,
         CancellationToken cancellation
     )
     {

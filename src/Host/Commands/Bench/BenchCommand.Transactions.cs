@@ -117,7 +117,7 @@ internal static partial class BenchCommand
                     after: async result =>
                     {
                         if (increment)
-                            result.Increments = new IncrementCheck(
+                            result.Increments = new LostUpdateCheck(
                                 load.Writes,
                                 unchecked(await load.SumAsync(cancellation) - before),
                                 result.Undetermined * writes

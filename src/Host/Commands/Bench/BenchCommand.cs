@@ -233,7 +233,7 @@ internal static partial class BenchCommand
         LoadOptions options,
         Func<IRawClient, LoadOptions, Action<int>, CancellationToken, Task>? prefill,
         Func<IRawClient, AdminApi, LoadOptions, LoadGenerator.Kind[]> mix,
-        Func<LoadResult, Task>? after = null
+        Func<WorkloadResult, Task>? after = null
     ) => _common.RunAsync(parsed, cancellation, async (tikv, output) =>
         {
             var client = tikv.Raw;

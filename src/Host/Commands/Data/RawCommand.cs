@@ -29,7 +29,7 @@ internal static class RawCommand
             TimeToLive(),
             Checksum(),
         };
-        foreach (var transfer in new TransferCommands(_common, _keys, isTransactional: false).Create())
+        foreach (var transfer in new ImportExportCommands(_common, _keys, isTransactional: false).Create())
             command.Add(transfer);
         _common.AddWithKeyspaceTo(command);
         _keys.AddTo(command);

@@ -29,7 +29,7 @@ internal static class TxnCliCommand
             Run(),
             Shell(),
         };
-        foreach (var transfer in new TransferCommands(_common, _keys, isTransactional: true).Create())
+        foreach (var transfer in new ImportExportCommands(_common, _keys, isTransactional: true).Create())
             command.Add(transfer);
         _common.AddWithKeyspaceTo(command);
         _keys.AddTo(command);
@@ -138,7 +138,7 @@ internal static class TxnCliCommand
         };
         return WithSession(command, async (session, parsed, cancellation) =>
         {
-            using var lines = Utf8Lines.Open(parsed.GetRequiredValue(file));
+            using var lines = Utf8LineReader.Open(parsed.GetRequiredValue(file));
             await session.BeginAsync(parsed.GetValue(pessimistic), parsed.GetValue(serializable), cancellation);
             while (await lines.NextLineAsync(cancellation) is { } line)
             {
@@ -169,7 +169,7 @@ internal static class TxnCliCommand
         return _common.WithClient(command, async (client, parsed, output, cancellation) =>
         {
             await using var session = Session(parsed, client.Transactions, output);
-            using var lines = Utf8Lines.Open("-");
+            using var lines = Utf8LineReader.Open("-");
             while (await AskAsync(session, lines, cancellation) is { } line && line.Trim() is not ("exit" or "quit"))
             {
                 try
@@ -179,7 +179,7 @@ internal static class TxnCliCommand
                 // In a script there is no user who could react, so an error ends it, as it ends txn run.
                 catch (Exception e) when (!Console.IsInputRedirected && e is TikvException or CommandException)
                 {
-                    output.Message($"tkv: {Failures.Describe(e).Message}");
+                    output.Message($"tkv: {ExitCodeMapper.Describe(e).Message}");
                 }
                 output.Flush();
             }
@@ -188,7 +188,7 @@ internal static class TxnCliCommand
         });
     }
 
-    private static Task<string?> AskAsync(TxnSession session, Utf8Lines lines, CancellationToken cancellation)
+    private static Task<string?> AskAsync(TxnSession session, Utf8LineReader lines, CancellationToken cancellation)
     {
         // The star shows that a transaction has started and not ended.
         if (!Console.IsInputRedirected)

@@ -39,7 +39,7 @@ internal static class DiagnoseCommand
                     );
                 await using var tikv = common.ForNodes(parsed);
                 var output = common.Output(parsed);
-                var parts = file is null ? new NodeReportRequest { WithSettings = true } : Bundle.Parts;
+                var parts = file is null ? new NodeReportRequest { WithSettings = true } : SupportBundle.Parts;
                 var report = await tikv.Admin.Monitoring.GetReportAsync(parts, cancellation);
                 if (output.Json)
                     output.JsonLine(json => FindingPrinter.Write(json, report));
@@ -48,7 +48,7 @@ internal static class DiagnoseCommand
                 output.Flush();
                 if (file is not null)
                 {
-                    var gathered = await Bundle.GatherAsync(tikv.Admin, report, output.Message, cancellation);
+                    var gathered = await SupportBundle.GatherAsync(tikv.Admin, report, output.Message, cancellation);
                     gathered.Save(file);
                     output.Message(
                         $"wrote {file}: it has no keys, values or secrets, but the addresses and labels of the nodes"

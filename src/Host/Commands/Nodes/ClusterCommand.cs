@@ -206,7 +206,7 @@ internal static class ClusterCommand
     {
         var members = (await client.Nodes.ListAsync(cancellation)).Members.Select(m => m.Address).ToList();
         return members.Find(m => m == NetworkAddress.Normalize(given))
-            ?? await HostNames.FindAsync(given, members, cancellation)
+            ?? await HostNameMatcher.FindAsync(given, members, cancellation)
             ?? throw new CommandException(
                 ExitCode.NotFound,
                 $"{given} is not a member of the cluster; the members are {string.Join(", ", members)}"

@@ -74,7 +74,7 @@ internal static class CompactCommand
         return ids.Length == 0 ? stores : ids.Distinct();
     }
 
-    private static void Print(Output output, ulong storeId, StoreCompaction compaction)
+    private static void Print(Output output, ulong storeId, CompactionResult compaction)
     {
         if (output.Json)
         {

@@ -175,7 +175,7 @@ internal sealed class SiteCommand(CommonOptions common)
         output.Message($"stored the plan of {Owner(plan.Keyspace)}");
         if (parsed.GetValue(_noWait))
             return ExitCode.Done;
-        await SiteProgress.WaitAsync(
+        await SitePlanProgress.WaitAsync(
             tikv.Admin,
             plan,
             common.Timeout(parsed),
@@ -198,7 +198,7 @@ internal sealed class SiteCommand(CommonOptions common)
     private static async Task<int> ShowAsync(TikvClient tikv, Output output, CancellationToken cancellation)
     {
         var plans = await tikv.Admin.Sites.ListAsync(cancellation);
-        var progress = await SiteProgress.ReadAsync(
+        var progress = await SitePlanProgress.ReadAsync(
             tikv.Admin,
             plans.FirstOrDefault(p => p.Keyspace is null)?.Primary,
             cancellation
@@ -223,7 +223,7 @@ internal sealed class SiteCommand(CommonOptions common)
         Output output,
         List<Site> sites,
         IReadOnlyList<SitePlan> plans,
-        SiteProgress progress,
+        SitePlanProgress progress,
         ClusterReport report
     )
     {
@@ -283,7 +283,7 @@ internal sealed class SiteCommand(CommonOptions common)
         Utf8JsonWriter json,
         List<Site> sites,
         IReadOnlyList<SitePlan> plans,
-        SiteProgress progress,
+        SitePlanProgress progress,
         ClusterReport report
     )
     {

@@ -95,7 +95,7 @@ internal static class UnsafeCommand
 
         public async Task RunAsync(Func<string, Task> confirm, RegionPrinter.KeyFormat format)
         {
-            var stores = $"{EnglishText.Plural(storeIds.Length, "store")} {string.Join(", ", storeIds)}";
+            var stores = $"{Plurals.Plural(storeIds.Length, "store")} {string.Join(", ", storeIds)}";
             var found = await UntilAsync(isConfirmed: false, fills: false, now => now.WaitsForStores.Count == 0);
             Show(found, format);
             if (found.Regions.Count + found.LostRanges.Count == 0)
@@ -123,7 +123,7 @@ internal static class UnsafeCommand
                 if (lost.Count != told)
                     Show(found, format);
                 await confirm(
-                    $"{EnglishText.Count(lost.Count, "empty region")} will be created for the keys without any replica."
+                    $"{Plurals.Count(lost.Count, "empty region")} will be created for the keys without any replica."
                 );
                 await UntilAsync(isConfirmed: true, fills: true, now =>
                     now is { WaitsForStores.Count: 0, Regions.Count: 0, WithoutLeader: 0, LostRanges.Count: 0 }
@@ -134,7 +134,11 @@ internal static class UnsafeCommand
             output.Message("PD now adds the missing replicas; 'tkv ctl region check' shows the progress");
         }
 
-        private async Task<RegionRecovery> UntilAsync(bool isConfirmed, bool fills, Func<RegionRecovery, bool> isDone)
+        private async Task<UnsafeRecoveryStatus> UntilAsync(
+            bool isConfirmed,
+            bool fills,
+            Func<UnsafeRecoveryStatus, bool> isDone
+        )
         {
             var told = "";
             var progress = new StallDetector(timeout, TimeProvider.System);
@@ -169,19 +173,19 @@ internal static class UnsafeCommand
             }
         }
 
-        private static string Describe(RegionRecovery now, bool fills) =>
+        private static string Describe(UnsafeRecoveryStatus now, bool fills) =>
             now.WaitsForStores.Count > 0
                 ? $"waiting for the regions of store {string.Join(", ", now.WaitsForStores)}"
-                : $"{EnglishText.Count(now.Regions.Count, "region")} without a majority, "
+                : $"{Plurals.Count(now.Regions.Count, "region")} without a majority, "
                     + $"{now.WithoutLeader} more without a leader"
-                    + (fills ? $", {EnglishText.Count(now.LostRanges.Count, "empty region")} to create" : "");
+                    + (fills ? $", {Plurals.Count(now.LostRanges.Count, "empty region")} to create" : "");
 
-        private void Show(RegionRecovery found, RegionPrinter.KeyFormat format)
+        private void Show(UnsafeRecoveryStatus found, RegionPrinter.KeyFormat format)
         {
             if (found.Regions.Count > 0)
             {
                 output.Message(
-                    $"{EnglishText.Count(found.Regions.Count, "region")} lost the majority of the replicas, "
+                    $"{Plurals.Count(found.Regions.Count, "region")} lost the majority of the replicas, "
                         + "and can continue without them. The last writes may be lost:"
                 );
                 Show(found.Regions, format);
@@ -191,14 +195,14 @@ internal static class UnsafeCommand
             if (found.LostRanges.Count > 0)
             {
                 output.Message(
-                    $"{EnglishText.Count(found.LostRanges.Count, "key range")} without any replica. The data is lost. "
+                    $"{Plurals.Count(found.LostRanges.Count, "key range")} without any replica. The data is lost. "
                         + "The keys can't be used until they have new regions:"
                 );
                 Show(found.LostRanges, format);
             }
         }
 
-        private void ShowLoss(RegionRecovery found)
+        private void ShowLoss(UnsafeRecoveryStatus found)
         {
             var inherited = found.Regions.Count(r =>
                 r.Region.Peers.All(p =>
@@ -207,7 +211,7 @@ internal static class UnsafeCommand
             );
             if (inherited > 0)
                 output.Message(
-                    $"A learner's copy takes over in {EnglishText.Count(inherited, "region")}, "
+                    $"A learner's copy takes over in {Plurals.Count(inherited, "region")}, "
                         + "because no voter is left."
                 );
             output.Message(
@@ -231,8 +235,8 @@ internal static class UnsafeCommand
                 Json(lost, format);
             else
                 output.Line(
-                    $"all regions have leaders: {EnglishText.Count(_recovered.Count, "region")} recovered, "
-                        + $"{EnglishText.Count(lost.Count, "empty region")} created"
+                    $"all regions have leaders: {Plurals.Count(_recovered.Count, "region")} recovered, "
+                        + $"{Plurals.Count(lost.Count, "empty region")} created"
                 );
         }
 

@@ -221,7 +221,7 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         };
 
     private static string Replicas(PlacementRuleStatus status) =>
-        EnglishText.Count(status.Replicas, status.Rule.RoleName)
+        Plurals.Count(status.Replicas, status.Rule.RoleName)
         + (status.Rule.IsolationLevel is { Length: > 0 } level ? $", one per {level}" : "");
 
     private static void Json(Output output, PlacementRuleInfo info, RegionPrinter.KeyFormat format) =>

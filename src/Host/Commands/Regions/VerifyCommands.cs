@@ -146,7 +146,7 @@ internal static class VerifyCommands
             : await admin.Regions.VerifyAsync(id, cancellation);
 
     private static string Summary(List<Verdict> verdicts) =>
-        $"{EnglishText.Count(verdicts.Count, "region")} verified: "
+        $"{Plurals.Count(verdicts.Count, "region")} verified: "
         + string.Join(
             ", ",
             verdicts.CountBy(v => v).OrderBy(c => c.Key).Select(c => $"{c.Value} {EnumNames.Of(c.Key)}")

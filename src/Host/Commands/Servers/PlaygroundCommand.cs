@@ -269,7 +269,7 @@ internal static class PlaygroundCommand
                     Settings = parsed.GetValue(set) ?? [],
                 };
                 var output = CommonOptions.TextOutput(parsed);
-                await new NodeRunner(parsed.GetRequiredValue(number), root, options, output).RunAsync(
+                await new NodeProcessMain(parsed.GetRequiredValue(number), root, options, output).RunAsync(
                     Console.In,
                     cancellation
                 );

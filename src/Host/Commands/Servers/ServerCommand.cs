@@ -170,7 +170,7 @@ internal static class ServerCommand
                         : Split(Utf8InputValidator.Variable("TKV_JOIN") ?? Utf8InputValidator.Variable("TKV_SEED")),
                 };
                 var output = CommonOptions.TextOutput(parsed);
-                await new ServerRun(options, output).RunAsync(cancellation);
+                await new ServerRunner(options, output).RunAsync(cancellation);
                 return ExitCode.Done;
             }
         );

@@ -9,7 +9,7 @@ namespace TiKvActors.Node.Grpc.Services;
 /// Serves <c>tikvactors.Administration</c> on every node. administration.proto says which part of the cluster answers
 /// each call.
 /// </summary>
-internal sealed class AdministrationService(NodeActors actors) : Administration.AdministrationBase
+internal sealed class AdministrationService(ActorBridge actors) : Administration.AdministrationBase
 {
     private readonly ClusterReporter _reporter = new(actors, TimeProvider.System);
 
@@ -160,7 +160,7 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
         actors.AskPdAsync<GetAccessResponse>(request, context);
 
     public override Task<ChangeAccessResponse> ChangeAccess(ChangeAccessRequest request, ServerCallContext context) =>
-        new AccessChanges(actors).MakeAsync(request, context);
+        new AccessPolicyPublisher(actors).MakeAsync(request, context);
 
     public override Task<StoreStatistics> GetStoreStatistics(
         StoreStatisticsRequest request,
@@ -171,7 +171,7 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
         AskStoreAsync<CompactStoreResponse>(request.StoreId, "space", request, context);
 
     public override Task<HeatMap> GetHeatMap(HeatMapRequest request, ServerCallContext context) =>
-        HeatGrid.Validate(request) is { } reason
+        HeatMapBuilder.Validate(request) is { } reason
             ? throw RpcErrors.Of(StatusCode.InvalidArgument, reason)
             : AskNodeAsync<HeatMap>("heat", request, context);
 
@@ -199,7 +199,7 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
 
     /// <param name="name">The actor that responds, <c>/user/tikv/{name}</c>.</param>
     private Task<T> AskNodeAsync<T>(string name, Google.Protobuf.IMessage request, ServerCallContext context) =>
-        NodeActors.AskAsync<T>(actors.Local(name), request, CallDeadline.Of(context));
+        ActorBridge.AskAsync<T>(actors.Local(name), request, CallDeadline.Of(context));
 
     /// <param name="storeId">0: this node's store.</param>
     /// <param name="name">The actor that answers on the store's node, <c>/user/tikv/{name}</c>.</param>
@@ -231,7 +231,7 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
         var found = await actors.AskPdAsync<GetStoreResponse>(find, context).ConfigureAwait(false);
         if (found.Store is not { } store)
             throw RpcErrors.Of(StatusCode.NotFound, found.Header.Error.Message);
-        return await NodeActors
+        return await ActorBridge
             .AskAsync<T>(actors.At(store.Address, name), request, CallDeadline.Of(context))
             .ConfigureAwait(false);
     }

@@ -14,7 +14,7 @@ namespace TiKvActors.Node.Grpc.Services;
 /// Serves <c>tikvactors.BackupWorker</c>. It accepts the locations and keys that a backup schedule may have, and uses
 /// the node's own credentials.
 /// </summary>
-internal sealed class BackupWorkerService(NodeActors actors, Lazy<TikvClient> client, BackupAccessAudit audit)
+internal sealed class BackupWorkerService(ActorBridge actors, Lazy<TikvClient> client, BackupAccessAudit audit)
     : BackupWorker.BackupWorkerBase
 {
     private readonly BackupMemoryQuota _memory = new(actors.Node.Settings.Budget.BackupBytes);

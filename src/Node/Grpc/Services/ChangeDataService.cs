@@ -10,7 +10,7 @@ using TiKvActors.Regions.Feeds;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>Serves <c>cdcpb.ChangeData</c>: connects each stream to the store's feeds.</summary>
-internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDataBase
+internal sealed class ChangeDataService(ActorBridge actors) : ChangeData.ChangeDataBase
 {
     public override Task EventFeed(
         IAsyncStreamReader<ChangeDataRequest> requestStream,
@@ -100,7 +100,8 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
         private string? Authorize(ChangeDataRequest request) =>
             request is { WindowUpdate: null, Deregister: null, NotifyTxnStatus: null }
                 ? permit?.Require(rules =>
-                    KeyspaceFinder.OfRegionKeys(request.StartKey, request.EndKey, rules.HasKeyspaces) is { } keyspace
+                    RequestKeyspaceFinder.OfRegionKeys(request.StartKey, request.EndKey, rules.HasKeyspaces)
+                        is { } keyspace
                         ? new Permission(AccessLevel.Read, keyspace)
                         : new Permission(AccessLevel.Admin)
                 )

@@ -14,7 +14,7 @@ namespace TiKvActors.Node.Grpc.Services;
 /// Builds the cluster report: queries all nodes, PD and the meta group concurrently, and checks their responses.
 /// Thread-safe.
 /// </summary>
-internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
+internal sealed class ClusterReporter(ActorBridge actors, TimeProvider clock)
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(1.5);
 
@@ -247,7 +247,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
             return null;
         try
         {
-            return await NodeActors.AskAsync<T>(actor, request, time).ConfigureAwait(false);
+            return await ActorBridge.AskAsync<T>(actor, request, time).ConfigureAwait(false);
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.DeadlineExceeded)
         {

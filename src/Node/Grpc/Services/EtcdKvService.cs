@@ -7,11 +7,11 @@ using TiKvActors.Protocol.Etcdserverpb;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>Serves <c>etcdserverpb.KV</c>.</summary>
-internal sealed class EtcdKvService(EtcdCalls calls, SafePointKey safePoint) : KV.KVBase
+internal sealed class EtcdKvService(EtcdForwarder calls, EtcdSafePointHandler safePoint) : KV.KVBase
 {
     public override async Task<RangeResponse> Range(RangeRequest request, ServerCallContext context)
     {
-        if (SavedSafePoint.IsReadBy(request))
+        if (EtcdSafePointKey.IsReadBy(request))
             return await safePoint.ReadAsync(request, await calls.HeaderAsync(context.CancellationToken), context);
         var response = await ExecuteAsync(new RequestOp { RequestRange = request }, context);
         return new RangeResponse(response.Operation.ResponseRange) { Header = response.Header };
@@ -20,7 +20,7 @@ internal sealed class EtcdKvService(EtcdCalls calls, SafePointKey safePoint) : K
     public override async Task<PutResponse> Put(PutRequest request, ServerCallContext context)
     {
         RefuseTidbThatCannotServe(request, context);
-        if (SavedSafePoint.IsWrittenBy(request))
+        if (EtcdSafePointKey.IsWrittenBy(request))
             return await safePoint.WriteAsync(request, await calls.HeaderAsync(context.CancellationToken), context);
         var response = await ExecuteAsync(new RequestOp { RequestPut = request }, context);
         return new PutResponse(response.Operation.ResponsePut) { Header = response.Header };

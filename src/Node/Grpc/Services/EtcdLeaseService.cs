@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Etcdserverpb;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>Serves <c>etcdserverpb.Lease</c>.</summary>
-internal sealed class EtcdLeaseService(EtcdCalls calls) : Lease.LeaseBase
+internal sealed class EtcdLeaseService(EtcdForwarder calls) : Lease.LeaseBase
 {
     public override async Task<LeaseGrantResponse> LeaseGrant(LeaseGrantRequest request, ServerCallContext context)
     {

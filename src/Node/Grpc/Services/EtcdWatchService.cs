@@ -11,7 +11,7 @@ namespace TiKvActors.Node.Grpc.Services;
 /// Serves <c>etcdserverpb.Watch</c>. A stream polls PD again once its client has taken the last events, so nothing
 /// piles up for a slow one.
 /// </summary>
-internal sealed class EtcdWatchService(EtcdCalls calls) : Watch.WatchBase
+internal sealed class EtcdWatchService(EtcdForwarder calls) : Watch.WatchBase
 {
     public override Task Watch(
         IAsyncStreamReader<WatchRequest> requestStream,

@@ -10,7 +10,7 @@ namespace TiKvActors.Node.Grpc.Services;
 /// Serves <c>import_sstpb.ImportSST</c>, with which TiDB builds indexes and imports tables. It turns these calls into
 /// the parts of an upload (docs/internals/sst-files.md).
 /// </summary>
-internal sealed class ImportService(NodeActors actors, KvService kv) : ImportSST.ImportSSTBase
+internal sealed class ImportService(ActorBridge actors, KvService kv) : ImportSST.ImportSSTBase
 {
     /// <summary>Changes nothing: ingestions need no other settings.</summary>
     public override Task<SwitchModeResponse> SwitchMode(SwitchModeRequest request, ServerCallContext context) =>

@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Keyspacepb;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>Serves <c>keyspacepb.Keyspace</c>: passes requests to PD.</summary>
-internal sealed class KeyspaceService(NodeActors actors) : Keyspace.KeyspaceBase
+internal sealed class KeyspaceService(ActorBridge actors) : Keyspace.KeyspaceBase
 {
     public override Task<LoadKeyspaceResponse> LoadKeyspace(LoadKeyspaceRequest request, ServerCallContext context) =>
         actors.AskPdAsync<LoadKeyspaceResponse>(request, context);

@@ -14,10 +14,10 @@ namespace TiKvActors.Node.Grpc.Services;
 /// Checks the requests in batches; <see cref="GrpcAuthorizer"/> checks all others. Null: none are checked.
 /// </param>
 internal sealed class KvService(
-    NodeActors actors,
+    ActorBridge actors,
     StoreCallLimits rules,
     LargeMessageLimiter largeBatches,
-    NodeAccess? access = null
+    NodeAccessControl? access = null
 ) : Tikv.TikvBase
 {
     /// <summary>
@@ -185,7 +185,7 @@ internal sealed class KvService(
         ServerCallContext context
     )
     {
-        var stream = new BatchStream(actors.System, actors.AnyGateway(), MemoryOf(context));
+        var stream = new BatchCommandsStream(actors.System, actors.AnyGateway(), MemoryOf(context));
         try
         {
             await DuplexStreaming
@@ -213,8 +213,8 @@ internal sealed class KvService(
     {
         var time = timeout is null ? CallDeadline.Of(context) : new CallDeadline(timeout, context.CancellationToken);
         rules.Prepare(request, time.Left);
-        var metered = new MeteredRequest(request, MemoryOf(context));
-        var response = await NodeActors
+        var metered = new MemoryTrackedRequest(request, MemoryOf(context));
+        var response = await ActorBridge
             .AskAsync<TResponse>(actors.GatewayFor(request), metered, time)
             .ConfigureAwait(false);
         rules.Inspect(response);
@@ -233,11 +233,11 @@ internal sealed class KvService(
 
     /// <summary>Passes a request to the store itself, not to a region.</summary>
     private Task<TResponse> AskStoreAsync<TResponse>(IMessage request, ServerCallContext context) =>
-        NodeActors.AskAsync<TResponse>(actors.Kv, request, CallDeadline.Of(context));
+        ActorBridge.AskAsync<TResponse>(actors.Kv, request, CallDeadline.Of(context));
 
     private async Task SubmitAllAsync(
         IAsyncStreamReader<BatchCommandsRequest> requests,
-        BatchStream stream,
+        BatchCommandsStream stream,
         ServerCallContext context,
         CancellationToken cancellation
     )

@@ -6,7 +6,7 @@ namespace TiKvActors.Node.Grpc.Services;
 /// <summary>
 /// Finds the nodes that can run PD and the one that runs it now, with the addresses of their gRPC ports.
 /// </summary>
-internal sealed class PdMembers(NodeActors actors)
+internal sealed class PdMembers(ActorBridge actors)
 {
     /// <summary>The timeout of health checks: clients ask every second, and wait for one second.</summary>
     private static readonly TimeSpan _healthTimeout = TimeSpan.FromMilliseconds(500);

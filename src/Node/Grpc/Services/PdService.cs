@@ -11,7 +11,7 @@ namespace TiKvActors.Node.Grpc.Services;
 /// differ from those of the actor protocol: addresses are those of gRPC ports, a region always has a leader, and some
 /// of PD's errors become gRPC statuses.
 /// </summary>
-internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBase
+internal sealed class PdService(ActorBridge actors, PdMembers members) : PD.PDBase
 {
     /// <summary>
     /// The timeout of one request in a stream. Later responses have to wait for it, and PD may never have received the

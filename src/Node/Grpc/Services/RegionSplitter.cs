@@ -11,7 +11,7 @@ namespace TiKvActors.Node.Grpc.Services;
 /// <summary>
 /// Splits regions for clients that ask PD to do so. The leader of a region splits it at all keys with one command.
 /// </summary>
-internal sealed class RegionSplitter(NodeActors actors)
+internal sealed class RegionSplitter(ActorBridge actors)
 {
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(10);
 
@@ -122,7 +122,7 @@ internal sealed class RegionSplitter(NodeActors actors)
             },
             time
         );
-        var response = await NodeActors.AskAsync<SplitRegionResponse>(
+        var response = await ActorBridge.AskAsync<SplitRegionResponse>(
             actors.At(store.Store.Address, "kv"),
             Request(identity, keys),
             time

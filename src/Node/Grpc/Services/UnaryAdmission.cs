@@ -18,7 +18,7 @@ namespace TiKvActors.Node.Grpc.Services;
 internal sealed class UnaryAdmission(
     IEnumerable<ServiceDescriptor> services,
     LargeMessageLimiter turns,
-    NodeAccess? access
+    NodeAccessControl? access
 )
 {
     private static readonly TimeSpan _backoff = TimeSpan.FromMilliseconds(100);

@@ -71,7 +71,7 @@ internal static class ClusterEndpoints
     {
         var members = await call.MembersAsync();
         var list = new MetaMembersRequest { List = new() };
-        var group = await NodeActors.AskAsync<MetaMembersResponse>(call.Actors.Local("members"), list, call.Time);
+        var group = await ActorBridge.AskAsync<MetaMembersResponse>(call.Actors.Local("members"), list, call.Time);
         var healthy = group
             .Members.Where(m => m.Responds)
             .Select(m => m.Id)

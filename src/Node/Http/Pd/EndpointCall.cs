@@ -16,7 +16,7 @@ namespace TiKvActors.Node.Http.Pd;
 /// in the query and in the body. Any other parameter is refused before the first change, and before the response. So an
 /// endpoint must read all its parameters before it changes anything, and can't ignore one.
 /// </summary>
-internal sealed class EndpointCall(HttpContext http, NodeActors actors, JsonInput body)
+internal sealed class EndpointCall(HttpContext http, ActorBridge actors, JsonInput body)
 {
     private const int MaxBodyBytes = 4 << 20;
 
@@ -29,12 +29,12 @@ internal sealed class EndpointCall(HttpContext http, NodeActors actors, JsonInpu
         .Select(pair => pair.Split('=', 2))
         .ToLookup(
             pair => HttpUtility.UrlDecode(pair[0]),
-            pair => EndpointKeys.Unescape(pair.ElementAtOrDefault(1) ?? "")
+            pair => KeyParameters.Unescape(pair.ElementAtOrDefault(1) ?? "")
         );
     private readonly HashSet<string> _read = [];
     private Task<GetMembersResponse>? _members;
 
-    public NodeActors Actors => actors;
+    public ActorBridge Actors => actors;
 
     /// <summary>How long the endpoint waits for each response of an actor.</summary>
     public CallDeadline Time => new(_timeout, http.RequestAborted);
@@ -46,7 +46,7 @@ internal sealed class EndpointCall(HttpContext http, NodeActors actors, JsonInpu
 
     /// <summary>Reads the body as JSON whatever its content type: pd-ctl doesn't always send one.</summary>
     /// <exception cref="BadHttpRequestException">The body is too large or incomplete.</exception>
-    public static async Task<EndpointCall> ReadAsync(HttpContext http, NodeActors actors)
+    public static async Task<EndpointCall> ReadAsync(HttpContext http, ActorBridge actors)
     {
         http.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize = MaxBodyBytes;
         using var body = new MemoryStream();
@@ -67,7 +67,7 @@ internal sealed class EndpointCall(HttpContext http, NodeActors actors, JsonInpu
             http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0]
         );
         var start = path.IndexOf(prefix, StringComparison.OrdinalIgnoreCase);
-        return start < 0 ? ByteString.Empty : EndpointKeys.Unescape(path[(start + prefix.Length)..]);
+        return start < 0 ? ByteString.Empty : KeyParameters.Unescape(path[(start + prefix.Length)..]);
     }
 
     public List<string> QueryList(string name) => Values(name).ConvertAll(value => value.ToStringUtf8());

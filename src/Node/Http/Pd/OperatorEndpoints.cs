@@ -102,7 +102,7 @@ internal static class OperatorEndpoints
     private static async Task<object?> SplitAsync(EndpointCall call)
     {
         var id = call.Body["region_id"].Number();
-        var keys = call.Body["keys"].Items().ConvertAll(key => EndpointKeys.FromHex(key.Text()));
+        var keys = call.Body["keys"].Items().ConvertAll(key => KeyParameters.FromHex(key.Text()));
         if (call.Body["policy"].Text() != "usekey" || keys.Count == 0)
             throw Invalid(
                 "split-region needs the policy usekey, and keys in hexadecimal: it can't find the middle of a region"

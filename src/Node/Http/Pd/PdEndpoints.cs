@@ -19,7 +19,7 @@ internal delegate Task<object?> EndpointHandler(EndpointCall request);
 /// Serves <c>/pd/api</c> on PD's port, in the format that PD's tools read. Fields that this cluster doesn't know are
 /// omitted. A parameter that the endpoint has not read is refused: see <see cref="EndpointCall"/>.
 /// </summary>
-internal sealed class PdEndpoints(IEndpointRouteBuilder routes, NodeActors actors)
+internal sealed class PdEndpoints(IEndpointRouteBuilder routes, ActorBridge actors)
 {
     /// <summary>The response to a change.</summary>
     public const string Done = "done";
@@ -31,7 +31,7 @@ internal sealed class PdEndpoints(IEndpointRouteBuilder routes, NodeActors actor
         WriteIndented = true,
     };
 
-    public static void Map(IEndpointRouteBuilder routes, NodeActors actors)
+    public static void Map(IEndpointRouteBuilder routes, ActorBridge actors)
     {
         var endpoints = new PdEndpoints(routes, actors);
         ClusterEndpoints.Map(endpoints);
@@ -80,7 +80,7 @@ internal sealed class PdEndpoints(IEndpointRouteBuilder routes, NodeActors actor
         {
             // Any web page can make a browser send such a request to a port on its machine.
             if (!HttpMethods.IsGet(http.Request.Method) && http.Request.Headers.Origin.Count > 0)
-                throw RpcErrors.Of(StatusCode.PermissionDenied, "web endpoints may not change the cluster");
+                throw RpcErrors.Of(StatusCode.PermissionDenied, "web pages may not change the cluster");
             var request = await EndpointCall.ReadAsync(http, actors);
             var response = await handler(request);
             request.RefuseUnread();

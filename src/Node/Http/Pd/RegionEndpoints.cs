@@ -32,7 +32,7 @@ internal static class RegionEndpoints
         endpoints.Get("v1/region/key/{*key}", call =>
             OneAsync(
                 call,
-                new GetRegionRequest { RegionKey = EndpointKeys.InFormat(call, call.PathAfter("/region/key/")) }
+                new GetRegionRequest { RegionKey = KeyParameters.InFormat(call, call.PathAfter("/region/key/")) }
             )
         );
         endpoints.Get("v1/regions", async call => Describe(await ScanAsync(call, new ListRegionsRequest())));
@@ -75,8 +75,8 @@ internal static class RegionEndpoints
 
     private static async Task<object?> InRangeAsync(EndpointCall call)
     {
-        var start = EndpointKeys.InFormat(call, call.QueryBytes("key"));
-        var end = EndpointKeys.InFormat(call, call.QueryBytes("end_key"));
+        var start = KeyParameters.InFormat(call, call.QueryBytes("key"));
+        var end = KeyParameters.InFormat(call, call.QueryBytes("end_key"));
         return !end.IsEmpty && KeyRanges.Compare(start, end) > 0
             ? throw Invalid("end_key must not come before key")
             : Describe(await ScanAsync(call, new ListRegionsRequest { StartKey = start, EndKey = end }, Limit(call)));

@@ -22,7 +22,7 @@ internal static class RuleEndpoints
             Show((call, known) => In(known, call.Route("group")).Select(RuleJson.Describe))
         );
         endpoints.Get("v1/config/rules/region/{id}", OfRegionAsync);
-        endpoints.Get("v1/config/rules/key/{key}", call => OfKeyAsync(call, EndpointKeys.FromHex(call.Route("key"))));
+        endpoints.Get("v1/config/rules/key/{key}", call => OfKeyAsync(call, KeyParameters.FromHex(call.Route("key"))));
         endpoints.Get("v1/config/rule/{group}/{name}", Show((call, known) => RuleJson.Describe(RuleOf(call, known))));
         endpoints.Post("v1/config/rule", Change((call, _) => [Addition(call.Body)]));
         endpoints.Post("v1/config/rules", Change((call, _) => ListIn(call, "rules").Select(rule => Addition(rule))));
@@ -98,7 +98,7 @@ internal static class RuleEndpoints
         {
             var known = await ListAsync(call);
             var changes = parse(call, known).ToList();
-            await EndpointKeys.CheckEncodingAsync(
+            await KeyParameters.CheckEncodingAsync(
                 call,
                 changes
                     .Where(c => c is { Removed: false, Rule: not null })
@@ -128,8 +128,8 @@ internal static class RuleEndpoints
     /// <summary>Indicates whether the regions of a range follow their rules, as TiDB's SHOW PLACEMENT asks.</summary>
     private static async Task<object?> ReplicatedAsync(EndpointCall call)
     {
-        var start = EndpointKeys.FromHex(call.Query("startKey") ?? "");
-        var end = EndpointKeys.FromHex(call.Query("endKey") ?? "");
+        var start = KeyParameters.FromHex(call.Query("startKey") ?? "");
+        var end = KeyParameters.FromHex(call.Query("endKey") ?? "");
         RegionProblem[] problems =
         [
             RegionProblem.MissingPeer,

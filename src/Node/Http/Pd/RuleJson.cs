@@ -76,8 +76,8 @@ internal static class RuleJson
             Id = body["id"].Text(),
             Index = body["index"].Integer(),
             Override = body["override"].Flag(),
-            StartKey = EndpointKeys.FromHex(body["start_key"].Text()),
-            EndKey = EndpointKeys.FromHex(body["end_key"].Text()),
+            StartKey = KeyParameters.FromHex(body["start_key"].Text()),
+            EndKey = KeyParameters.FromHex(body["end_key"].Text()),
             RoleName = PlacementRule.RoleNames.Contains(role)
                 ? role
                 : throw Invalid($"role must be one of {string.Join(", ", PlacementRule.RoleNames)}"),

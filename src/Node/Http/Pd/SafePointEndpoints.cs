@@ -81,7 +81,7 @@ internal static class SafePointEndpoints
     {
         try
         {
-            var response = await NodeActors.AskAsync<StoreSafeTSResponse>(
+            var response = await ActorBridge.AskAsync<StoreSafeTSResponse>(
                 call.Actors.At(store.Address, "kv"),
                 new StoreSafeTSRequest(),
                 call.Time.AtMost(_storeTimeout)

@@ -91,10 +91,10 @@ internal static class SchedulerEndpoints
         {
             Name = ShortName(name),
             StoreId = body["store_id"].IsMissing ? 0 : body["store_id"].Number(),
-            StartKey = EndpointKeys.Unescape(body["start_key"].Text()),
-            EndKey = EndpointKeys.Unescape(body["end_key"].Text()),
+            StartKey = KeyParameters.Unescape(body["start_key"].Text()),
+            EndKey = KeyParameters.Unescape(body["end_key"].Text()),
         };
-        await EndpointKeys.CheckEncodingAsync(call, [scheduler.StartKey, scheduler.EndKey]);
+        await KeyParameters.CheckEncodingAsync(call, [scheduler.StartKey, scheduler.EndKey]);
         return await call.ConfirmAsync<ChangeSchedulerResponse>(
             new ChangeSchedulerRequest
             {

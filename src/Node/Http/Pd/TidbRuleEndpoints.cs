@@ -63,8 +63,8 @@ internal static class TidbRuleEndpoints
         var range = new PausedRange
         {
             Id = rule["id"].Text(),
-            StartKey = EndpointKeys.FromHex(keys["start_key"].Text()),
-            EndKey = EndpointKeys.FromHex(keys["end_key"].Text()),
+            StartKey = KeyParameters.FromHex(keys["start_key"].Text()),
+            EndKey = KeyParameters.FromHex(keys["end_key"].Text()),
             TtlSeconds = (uint)ttl.Value.TotalSeconds,
         };
         return call.ConfirmAsync<PauseRangesResponse>(new PauseRangesRequest { Pause = range });

@@ -7,7 +7,7 @@ internal interface IPeerActor
     Random NewRandom();
 
     /// <summary>Makes the peer reachable for requests, and for the ticks that it asks for.</summary>
-    void Serve(ReadProgress progress, PeerTicks ticks);
+    void Serve(ReadProgress progress, PeerTickFilter ticks);
 
     /// <summary>Schedules <see cref="PeerShell.Pump"/>, after all messages that wait already.</summary>
     void PumpLater();

@@ -24,7 +24,7 @@ internal interface IPeerApplier
 
     /// <summary>
     /// Asks the applier which locks exist, to advance the region's safe timestamp. The response goes to the store:
-    /// <see cref="SafeTimestamps.Resolved"/>.
+    /// <see cref="SafeTsAdvancer.Resolved"/>.
     /// </summary>
     void Resolve(ResolveTsRequest request);
 }

@@ -12,7 +12,7 @@ internal interface IPeerWorkers
     /// Takes a snapshot of the data engine now. Answers the reads from it, and lets the latched requests decide on it.
     /// Completes with <see cref="PeerMessage.Decided"/>.
     /// </summary>
-    void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions);
+    void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<EvaluateCommandTask> decisions);
 
     /// <summary>
     /// Runs an ingestion, an installation or a destruction. The store runs one such job at a time. Completes with the
@@ -33,7 +33,7 @@ internal interface IPeerWorkers
     void RunUpload(string what, Func<object> work);
 
     /// <summary>
-    /// Measures the region's data, without making slow jobs wait. Completes with <see cref="RegionMeasured"/>,
+    /// Measures the region's data, without making slow jobs wait. Completes with <see cref="SplitCheckResult"/>,
     /// <see cref="PeerMessage.DamageFound"/> or <see cref="JobFailed"/>.
     /// </summary>
     /// <param name="isSearch">

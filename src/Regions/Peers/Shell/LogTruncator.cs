@@ -28,7 +28,7 @@ internal sealed class LogTruncator(PeerContext context, PeerStorage storage, IPe
         storage.DataSynced(synced.Number);
     }
 
-    public void Truncate(TruncateTask task)
+    public void Truncate(TruncateLogTask task)
     {
         if (task.SequenceNr <= 0)
         {

@@ -10,12 +10,12 @@ namespace TiKvActors.Regions.Peers.Shell;
 internal record StoreContext(
     ulong ClusterId,
     PeerConfig Config,
-    StoreResources Resources,
+    SharedPeerResources Resources,
     MonotonicClock Clock,
-    StoreTicks Ticks,
+    StoreTickCounter Ticks,
     StoreLiveness Liveness,
     IDataEngine Engine,
-    RegionRanges Ranges,
+    RangeOwnership Ranges,
     ReadProgressTable Progress,
     StoreCounters Counters
 )
@@ -32,7 +32,7 @@ internal record StoreContext(
 /// <summary>A store's context, with the identity of one of its peers.</summary>
 internal sealed record PeerContext : StoreContext
 {
-    public PeerContext(StoreContext store, PeerStart start, IRegionEvents events)
+    public PeerContext(StoreContext store, StoredPeerState start, IRegionEventListener events)
         : base(store)
     {
         RegionId = start.RegionId;
@@ -44,7 +44,7 @@ internal sealed record PeerContext : StoreContext
 
     public ulong PeerId { get; }
 
-    public IRegionEvents Events { get; }
+    public IRegionEventListener Events { get; }
 
     public string Name => $"{MetaRegion.Describe(RegionId)}, peer {PeerId}";
 

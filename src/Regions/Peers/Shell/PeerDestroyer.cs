@@ -35,7 +35,7 @@ internal sealed class PeerDestroyer(
             var region = tombstone.Region;
             using var batch = engine.NewBatch();
             // The tombstone of a merged region was written by the merge. The rows belong to the other region.
-            var hadData = HadData(region) && !RegionState.IsMerged(tombstone);
+            var hadData = HadData(region) && !RegionTransitions.IsMerged(tombstone);
             if (hadData && !isDurable)
             {
                 batch.PutRegionState(tombstone);
@@ -106,7 +106,7 @@ internal sealed class PeerDestroyer(
             context.Ranges.CancelReservation(context.RegionId);
         // The target of a merge takes the range over. If its peer hasn't done so yet, no other region may use
         // the range meanwhile.
-        else if (!RegionState.IsMerged(_tombstone))
+        else if (!RegionTransitions.IsMerged(_tombstone))
             context.Ranges.Release(context.RegionId);
         transport.TellStore(new StoreMessage.PeerDestroyed(context.RegionId, context.PeerId, _tombstone.Region));
     }

@@ -30,7 +30,7 @@ internal sealed class PeerDriver
     private readonly SplitChecker _splitChecker;
     private readonly TxnPdRequests _transactions;
     private readonly PeerReporter _reporter;
-    private readonly RangeChanges _rangeChanges;
+    private readonly SplitMergeNotifier _rangeChanges;
     private readonly MergeJobs _merges;
     private readonly SnapshotTransfers _snapshots;
     private readonly LogTruncator _truncator;
@@ -80,7 +80,7 @@ internal sealed class PeerDriver
         _splitIds = new SplitIdRequests(context, _replica, peer.Split, transport);
         _splitChecker = new SplitChecker(context, peer, _replica, _size, _load, _splitIds, _reporter, workers);
         _transactions = new TxnPdRequests(context, _raft, _scheduler, transport);
-        _rangeChanges = new RangeChanges(context, _raft, transport);
+        _rangeChanges = new SplitMergeNotifier(context, _raft, transport);
         _merges = new MergeJobs(context, peer.Merge, workers);
         _snapshots = new SnapshotTransfers(
             context,
@@ -136,7 +136,7 @@ internal sealed class PeerDriver
         };
 
     /// <summary>Registers the peer with its applier and its store, after which it gets requests.</summary>
-    public void Start(PeerStart stored, PeerInitialState initial, IPeerActor actor, PeerTicks ticks)
+    public void Start(StoredPeerState stored, PeerInitialState initial, IPeerActor actor, PeerTickFilter ticks)
     {
         _files.Start(initial.Entries, stored.ImportedFiles);
         if (stored.State is not null)
@@ -252,7 +252,7 @@ internal sealed class PeerDriver
         return output;
     }
 
-    private void Deliver(List<PeerReply> replies)
+    private void Deliver(List<PendingReply> replies)
     {
         var acknowledged = 0;
         foreach (var reply in replies)
@@ -285,7 +285,7 @@ internal sealed class PeerDriver
             _context.RegionId,
             _context.PeerId,
             _raft.Term,
-            isFirst: _raft.Term <= RegionState.InitialLogTerm + 1
+            isFirst: _raft.Term <= RegionTransitions.InitialLogTerm + 1
         );
         _size.Reset();
         _splitChecker.MeasureIfDue();
@@ -365,7 +365,7 @@ internal sealed class PeerDriver
             case PeerMessage.Decided decided:
                 OnDecided(decided);
                 break;
-            case RegionMeasured measured:
+            case SplitCheckResult measured:
                 _splitChecker.OnMeasured(measured);
                 _reporter.UpdateLeadership();
                 break;
@@ -380,7 +380,7 @@ internal sealed class PeerDriver
                 OnReadFailed(failed.Cause);
                 break;
             case RegionToVerify wanted:
-                _peer.Submit(new HashRequest(_replica.CurrentContext(), wanted, _context.Events), _context.Now);
+                _peer.Submit(new ProposeHashRequest(_replica.CurrentContext(), wanted, _context.Events), _context.Now);
                 break;
             case MergeJobs.MergeStored stored:
                 _merges.OnStored(stored);
@@ -428,7 +428,7 @@ internal sealed class PeerDriver
                 return true;
             case PeerMessage.Decided or PeerMessage.ReadFailed or PeerMessage.LogEntriesRead or PeerMessage.ApplyFailed:
             case PeerMessage.SnapshotMade or PeerMessage.SnapshotDelivered or PeerMessage.SnapshotPullFailed:
-            case LogTruncator.DataSynced or MergeJobs.MergeStored or RegionMeasured or RegionToVerify:
+            case LogTruncator.DataSynced or MergeJobs.MergeStored or SplitCheckResult or RegionToVerify:
             case SstIngester.Ingested or PeerMessage.SubmitInternal or PeerMessage.Tick or RaftMessage:
                 // Responses that the installation has made obsolete, and messages that Raft resends.
                 return true;

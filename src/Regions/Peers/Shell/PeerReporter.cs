@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>
 /// Reports a peer's state to its store's counters, and a leader's region to PD after a change. The store sends the
-/// short heartbeats, from the <see cref="Leadership"/>.
+/// short heartbeats, from the <see cref="SharedLeaderState"/>.
 /// </summary>
 internal sealed class PeerReporter(
     PeerContext context,
@@ -30,7 +30,7 @@ internal sealed class PeerReporter(
     private MetaPeer[] _pending = [];
 
     /// <summary>Null unless the peer leads.</summary>
-    private Leadership? _leadership;
+    private SharedLeaderState? _leadership;
 
     public bool CountsAsLeader => _leadership is not null;
 

@@ -24,7 +24,7 @@ namespace TiKvActors.Regions.Peers.Shell;
 /// </summary>
 internal sealed class PeerShell(
     PeerContext context,
-    PeerStart start,
+    StoredPeerState start,
     IPeerActor actor,
     IPeerJournal journal,
     IPeerApplier applier,
@@ -42,14 +42,14 @@ internal sealed class PeerShell(
         Refusing,
     }
 
-    private readonly PeerTicks _ticks = new(context.Ticks);
+    private readonly PeerTickFilter _ticks = new(context.Ticks);
     private Phase _phase = Phase.Recovering;
     private PeerDriver? _driver;
     private LogTruncator? _truncator;
     private SnapshotInstaller? _installer;
     private PeerDestroyer? _destroyer;
     private bool _pumping;
-    private bool _handsOver;
+    private bool _transfersLeaders;
     private bool _isLogCheckScheduled;
     private bool _isSizeCheckScheduled;
 
@@ -100,7 +100,7 @@ internal sealed class PeerShell(
         }
     }
 
-    private void StartPeer(RecoveredLog log, PeerStart stored)
+    private void StartPeer(RecoveredLog log, StoredPeerState stored)
     {
         if (log.FindDamage(stored) is { } damage)
         {
@@ -122,7 +122,7 @@ internal sealed class PeerShell(
         _driver = new PeerDriver(context, Peer, _truncator, journal, applier, workers, transport);
         _phase = Phase.Running;
         _driver.Start(stored, initial, actor, _ticks);
-        if (_handsOver)
+        if (_transfersLeaders)
             _driver.HandOver();
         PumpLater();
         // The ticks during the recovery don't count.
@@ -139,7 +139,7 @@ internal sealed class PeerShell(
     /// </summary>
     private void BeginHandOver()
     {
-        _handsOver = true;
+        _transfersLeaders = true;
         if (_phase == Phase.Running)
         {
             Driver.HandOver();
@@ -152,12 +152,12 @@ internal sealed class PeerShell(
     private void ReportHandOver()
     {
         if (
-            !_handsOver
+            !_transfersLeaders
             || (_phase == Phase.Running && !Driver.HasHandedOver)
             || (_phase == Phase.Recovering && start.Campaign)
         )
             return;
-        _handsOver = false;
+        _transfersLeaders = false;
         transport.TellStore(new StoreMessage.PeerHandedOver(context.RegionId));
     }
 
@@ -382,7 +382,7 @@ internal sealed class PeerShell(
 
     // ---- installation
 
-    private void BeginInstall(InstallTask install)
+    private void BeginInstall(InstallSnapshotTask install)
     {
         context.FailPoints.Hit(RegionFailPoints.InstallBegun);
         var at = install.Record.Snapshot;
@@ -432,7 +432,7 @@ internal sealed class PeerShell(
     /// <summary>
     /// Finishes an installation that a crash interrupted after its record was written: resets the journal again, then
     /// installs the rows. The record is certainly durable. A store that opens finds only durable records, and a failed
-    /// peer's record is synced before the peer starts again (<see cref="PeerStates.ReadFailedPeer"/>).
+    /// peer's record is synced before the peer starts again (<see cref="PeerStateLoader.ReadFailedPeer"/>).
     /// </summary>
     private void FinishInterruptedInstall()
     {
@@ -493,7 +493,7 @@ internal sealed class PeerShell(
             case RaftMessage raft when IsForSuccessor(raft):
                 var data = context.Engine;
                 var seen = start.State?.Region ?? new Region { Id = context.RegionId };
-                DestroyData(() => RegionState.TombstoneOf(data, seen, start.Self), isDurable: false);
+                DestroyData(() => RegionTransitions.TombstoneOf(data, seen, start.Self), isDurable: false);
                 break;
         }
 
@@ -531,7 +531,7 @@ internal sealed class PeerShell(
                 var data = context.Engine;
                 var seen = Peer!.Region;
                 var self = Peer.Self;
-                DestroyData(() => RegionState.TombstoneOf(data, seen, self), isDurable: false);
+                DestroyData(() => RegionTransitions.TombstoneOf(data, seen, self), isDurable: false);
                 return true;
             case PeerDestroyer.DataDestroyed destroyed:
                 _destroyer!.OnDataDestroyed(destroyed);

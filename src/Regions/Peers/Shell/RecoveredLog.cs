@@ -12,7 +12,7 @@ namespace TiKvActors.Regions.Peers.Shell;
 internal sealed class RecoveredLog(ulong appliedIndex = 0)
 {
     private readonly List<Entry> _entries = [];
-    private readonly LogSegments _segments = new();
+    private readonly LogEntryLocator _segments = new();
     private RaftTruncated? _truncated;
     private HardState? _hardState;
 
@@ -45,11 +45,11 @@ internal sealed class RecoveredLog(ulong appliedIndex = 0)
 
     /// <summary>Returns how the journal contradicts the data engine; null if it doesn't.</summary>
     /// <param name="start">What the data engine holds.</param>
-    public string? FindDamage(PeerStart start)
+    public string? FindDamage(StoredPeerState start)
     {
         // Only a region that has applied nothing yet may have an empty journal. This peer has lost its votes and its
         // log.
-        if (start.State is not null && NeverRan && start.Apply!.AppliedIndex != RegionState.InitialLogIndex)
+        if (start.State is not null && NeverRan && start.Apply!.AppliedIndex != RegionTransitions.InitialLogIndex)
             return $"the data engine has applied entry {start.Apply.AppliedIndex}, but the journal is empty: "
                 + "the directory raft/ may have been lost";
 
@@ -61,15 +61,19 @@ internal sealed class RecoveredLog(ulong appliedIndex = 0)
         return null;
     }
 
-    public PeerInitialState ToInitialState(PeerStart start, long lastSequenceNr)
+    public PeerInitialState ToInitialState(StoredPeerState start, long lastSequenceNr)
     {
         var state = start.State;
         var initialized = state is not null;
         var truncated = _truncated ?? (initialized ? InitialTruncation() : null);
         var truncatedIndex = truncated?.Index ?? 0;
         var hardState = _hardState ?? new HardState();
-        if (initialized && hardState.Term < RegionState.InitialLogTerm)
-            hardState = new HardState { Term = RegionState.InitialLogTerm, Commit = RegionState.InitialLogIndex };
+        if (initialized && hardState.Term < RegionTransitions.InitialLogTerm)
+            hardState = new HardState
+            {
+                Term = RegionTransitions.InitialLogTerm,
+                Commit = RegionTransitions.InitialLogIndex,
+            };
         _entries.RemoveAll(e => e.Index <= truncatedIndex);
         _segments.TruncateTo(truncatedIndex);
 
@@ -77,7 +81,7 @@ internal sealed class RecoveredLog(ulong appliedIndex = 0)
         return new PeerInitialState
         {
             Region = region,
-            Self = RegionState.FindPeer(region, start.Self.Id) ?? start.Self,
+            Self = RegionTransitions.FindPeer(region, start.Self.Id) ?? start.Self,
             Merge = state is { State: PeerState.Merging } ? state.MergeState : null,
             AppliedIndex = start.Apply?.AppliedIndex ?? 0,
             HardState = hardState,
@@ -92,13 +96,13 @@ internal sealed class RecoveredLog(ulong appliedIndex = 0)
     }
 
     private static RaftTruncated InitialTruncation() =>
-        new() { Index = RegionState.InitialLogIndex, Term = RegionState.InitialLogTerm };
+        new() { Index = RegionTransitions.InitialLogIndex, Term = RegionTransitions.InitialLogTerm };
 
     /// <summary>
     /// Returns the wanted entries from the events of a <see cref="LogReadTask"/>. Each event overwrites the log from
     /// its own first entry on.
     /// </summary>
-    public static List<Entry> ReadEntries(IEnumerable<RaftAdvanced> events, Raft.LogRead wanted)
+    public static List<Entry> ReadEntries(IEnumerable<RaftAdvanced> events, Raft.LogReadRequest wanted)
     {
         var entries = new List<Entry>();
         foreach (var advanced in events)

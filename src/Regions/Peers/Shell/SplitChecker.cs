@@ -65,7 +65,7 @@ internal sealed class SplitChecker(
         size.Written(stored);
         context.Counters.Changes.Add(
             context.RegionId,
-            new RowChanges(stored, totals.DeletedRows - _applierTotals.DeletedRows)
+            new RowWriteCounts(stored, totals.DeletedRows - _applierTotals.DeletedRows)
         );
         _applierTotals = totals;
     }
@@ -80,7 +80,7 @@ internal sealed class SplitChecker(
             workers.Measure(replica.Region, isSearch: next == SizeCheckKind.Search);
     }
 
-    public void OnMeasured(RegionMeasured result)
+    public void OnMeasured(SplitCheckResult result)
     {
         // The region's range may have changed meanwhile, so it is measured again.
         if (result.Version != replica.Region.RegionEpoch.Version)

@@ -19,9 +19,9 @@ internal sealed class SstUploads(
     Replica replica,
     RaftNode raft,
     RequestValidator validator,
-    PeerRequests requests,
+    PeerRequestDispatcher requests,
     Proposer proposer,
-    StorePressure pressure,
+    StoreWritePressure pressure,
     ImportedSstFiles entryFiles,
     IPeerWorkers workers
 )
@@ -44,7 +44,7 @@ internal sealed class SstUploads(
 
     public bool NeedsTicks => _uploads.Count > 0;
 
-    public void Add(UploadRequest request)
+    public void Add(SstUploadRequest request)
     {
         var upload = _uploads.Find(known => known.Id == request.Part.UploadId);
         var error = validator.Check(request) ?? CheckTurn(request, upload);
@@ -111,7 +111,7 @@ internal sealed class SstUploads(
             ? MaxTimeouts + ImportedSstFiles.TimeoutsToPull(files)
             : MaxTimeouts;
 
-    private Error? CheckTurn(UploadRequest request, Upload? upload)
+    private Error? CheckTurn(SstUploadRequest request, Upload? upload)
     {
         if (request.Part.Number != (upload?.NextPart ?? 0) || upload?.Request is not null)
             return Lost($"part {request.Part.Number} is out of order");
@@ -125,7 +125,7 @@ internal sealed class SstUploads(
         return isSame ? null : Lost("the region or the commit timestamp has changed");
     }
 
-    private Upload Begin(UploadRequest first)
+    private Upload Begin(SstUploadRequest first)
     {
         _lastNumber++;
         var folder = new StagingId(StagingKind.Import, context.RegionId, raft.Term, _lastNumber);
@@ -140,7 +140,7 @@ internal sealed class SstUploads(
     }
 
     /// <summary>Runs on a worker's thread. A failure ends the upload, but not the peer.</summary>
-    private static PartWritten WritePart(Upload upload, UploadRequest request)
+    private static PartWritten WritePart(Upload upload, SstUploadRequest request)
     {
         try
         {
@@ -192,7 +192,7 @@ internal sealed class SstUploads(
             .Followers.Where(f =>
                 f.State != ReplicationState.Snapshot && f.SilentChecks < 2 && !upload.Responses.ContainsKey(f.Id)
             )
-            .Select(f => RegionState.FindPeer(replica.Region, f.Id))
+            .Select(f => RegionTransitions.FindPeer(replica.Region, f.Id))
             .OfType<MetaPeer>()
             .ToList();
         var hasMajority = raft.IsMajority(id =>
@@ -222,7 +222,7 @@ internal sealed class SstUploads(
             // Without a timestamp from PD, the next tick retries.
             if (requests.TakeTimestampAbove(upload.CommitTs, context.Clock.Now) is not { } timestamp)
                 return;
-            ingestion = RangeDeletions.OfIngestion(upload.Keys, upload.CommitTs, timestamp);
+            ingestion = RangeDeletionHistory.OfIngestion(upload.Keys, upload.CommitTs, timestamp);
         }
 
         _uploads.Remove(upload);
@@ -260,12 +260,12 @@ internal sealed class SstUploads(
         /// <summary>Only the worker uses this and <see cref="Keys"/>, until all parts are written.</summary>
         public SstBuilder Builder => builder;
 
-        public UploadedKeys Keys { get; } = new();
+        public UploadKeyRange Keys { get; } = new();
 
         public uint NextPart { get; set; }
 
         /// <summary>The part that is not answered yet.</summary>
-        public UploadRequest? Request { get; set; }
+        public SstUploadRequest? Request { get; set; }
 
         /// <summary>The ticks since the last progress.</summary>
         public int Ticks { get; set; }

@@ -29,7 +29,7 @@ internal sealed class TxnPdRequests(
     private uint _timestampsAsked;
     private ulong _termOfTimestamp;
 
-    public void CarryOut(TxnOutput output)
+    public void CarryOut(TxnSchedulerOutput output)
     {
         if (output.WantsNewTimestamp)
             _timestampAskedAt = null;
@@ -65,7 +65,7 @@ internal sealed class TxnPdRequests(
         scheduler.TimestampIssued(_termOfTimestamp, (ulong)issued, context.Now);
     }
 
-    private void ReportLockWaits(TxnOutput output) =>
+    private void ReportLockWaits(TxnSchedulerOutput output) =>
         transport.TellPd(
             new ReportLockWaitsRequest
             {

@@ -28,13 +28,13 @@ internal sealed class ExportPage(ExportRowsRequest request, APIVersion mode, Byt
 
     private readonly int _pageBytes = (int)Math.Clamp(request.PageBytes, 1, MaxPageBytes);
     private readonly ArrayBufferWriter<byte> _rows = new();
-    private RowSum _sum;
+    private RowsChecksum _sum;
     private long _packedBytes;
 
     public ExportRowsResponse ReadRaw(IDataSnapshot snapshot, long aliveAt)
     {
         using var cursor = snapshot.OpenCursor(
-            RawKeys.Family(request.Space.Cf),
+            RawRequestValidator.Family(request.Space.Cf),
             start.Span,
             end.Span,
             fillCache: false
@@ -57,7 +57,7 @@ internal sealed class ExportPage(ExportRowsRequest request, APIVersion mode, Byt
     {
         var view = new ReadView(request.Version, new Context(request.Context) { IsolationLevel = IsolationLevel.Si });
         using var scanner = new SnapshotScanner(snapshot, view, start.Span, end.Span, fillCache: false);
-        while (scanner.MoveNext(maxKeys: 1) != ScanStep.End)
+        while (scanner.MoveNext(maxKeys: 1) != ScanStopReason.End)
         {
             if (IsFull(scanner.KeysPassed))
                 return EndAt(scanner.Key, hasMore: true);
@@ -79,7 +79,7 @@ internal sealed class ExportPage(ExportRowsRequest request, APIVersion mode, Byt
         else if (_sum.Keys == 0)
             _rows.GetSpan(_pageBytes + (_pageBytes / 16));
         var row = PackedRow.Write(_rows, RequestKeyOf(regionKey)[request.Space.Prefix.Length..], value, validUntil);
-        _sum += RowSum.Of(row);
+        _sum += RowsChecksum.Of(row);
         _packedBytes += row.Bytes.Length;
     }
 
@@ -91,7 +91,7 @@ internal sealed class ExportPage(ExportRowsRequest request, APIVersion mode, Byt
         {
             if (scanner.Row.Error is { } error)
                 response.Locks.Add(error.Locked);
-        } while (scanner.KeysPassed < last && scanner.MoveNext(maxKeys: 1) != ScanStep.End);
+        } while (scanner.KeysPassed < last && scanner.MoveNext(maxKeys: 1) != ScanStopReason.End);
         return response;
     }
 
@@ -107,5 +107,7 @@ internal sealed class ExportPage(ExportRowsRequest request, APIVersion mode, Byt
         };
 
     private ReadOnlySpan<byte> RequestKeyOf(ReadOnlySpan<byte> regionKey) =>
-        !regionKey.IsEmpty && BulkKeys.IsEncoded(request.Kind, mode) ? Memcomparable.Decode(regionKey) : regionKey;
+        !regionKey.IsEmpty && BulkKeyValidator.IsEncoded(request.Kind, mode)
+            ? Memcomparable.Decode(regionKey)
+            : regionKey;
 }

@@ -35,8 +35,8 @@ internal sealed class ExportRows(
 
     public static string? Check(ExportRowsRequest request, APIVersion mode)
     {
-        var problem = BulkKeys.CheckSpace(request.Space, mode)
-            ?? BulkKeys.CheckRange(request.Space, request.StartKey, request.EndKey, mode);
+        var problem = BulkKeyValidator.CheckSpace(request.Space, mode)
+            ?? BulkKeyValidator.CheckRange(request.Space, request.StartKey, request.EndKey, mode);
         if (problem is not null)
             return problem;
         if (request.Context?.StaleRead == true)
@@ -101,7 +101,7 @@ internal sealed class ExportRows(
         if (request.Version < safePoint)
             return new ExportRowsResponse
             {
-                Error = new KeyError { Abort = BelowSafePoint.Describe(request.Version, safePoint) },
+                Error = new KeyError { Abort = BelowSafePointError.Describe(request.Version, safePoint) },
             };
         var response = page.ReadTransactional(snapshot);
         response.RangeDeletedAt = region.RangeDeletedAt;
@@ -120,5 +120,5 @@ internal sealed class ExportRows(
     }
 
     private static ByteString RegionKeyOf(ByteString key, KeyKind kind, APIVersion mode) =>
-        BulkKeys.IsEncoded(kind, mode) ? RegionKeys.FromTxnKey(key) : key;
+        BulkKeyValidator.IsEncoded(kind, mode) ? RegionKeys.FromTxnKey(key) : key;
 }

@@ -6,10 +6,10 @@ namespace TiKvActors.Regions.Transactions.Bulk;
 
 /// <summary>A client's request to fence or unfence a region for an import.</summary>
 internal sealed class FenceRegion(FenceRegionRequest request, TimeSpan deadline, RequestScope scope)
-    : FenceRequest(request.Context, deadline, request.Fence)
+    : ImportFenceRequest(request.Context, deadline, request.Fence)
 {
     public static string? Check(FenceRegionRequest request, APIVersion mode) =>
-        BulkKeys.CheckKind(request.Kind, mode)
+        BulkKeyValidator.CheckKind(request.Kind, mode)
         ?? (
             request.Fence is { ImportId: > 0 and <= long.MaxValue } fence && Enum.IsDefined(fence.Change)
                 ? null

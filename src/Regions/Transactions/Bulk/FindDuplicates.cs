@@ -36,8 +36,8 @@ internal sealed class FindDuplicates(DuplicateDetectRequest request, TimeSpan de
     public override bool IsBackground => true;
 
     public static string? Check(DuplicateDetectRequest request, APIVersion mode) =>
-        BulkKeys.CheckKind(KeyKind.Transactional, mode)
-        ?? BulkKeys.CheckRange(new() { Kind = KeyKind.Transactional }, request.StartKey, request.EndKey, mode);
+        BulkKeyValidator.CheckKind(KeyKind.Transactional, mode)
+        ?? BulkKeyValidator.CheckRange(new() { Kind = KeyKind.Transactional }, request.StartKey, request.EndKey, mode);
 
     public override Error? CheckKeys(Region region) => CheckKey(region, _start);
 

@@ -21,7 +21,7 @@ internal sealed class ImportEncoder(
     Action<ColumnFamily, ReadOnlySpan<byte>, ReadOnlySpan<byte>> put
 )
 {
-    private readonly ColumnFamily _rawFamily = RawKeys.Family(request.Space.Cf);
+    private readonly ColumnFamily _rawFamily = RawRequestValidator.Family(request.Space.Cf);
     private readonly ulong _startTs = request.ImportId != 0 ? request.ImportId : request.CommitTs;
 
     /// <exception cref="InvalidDataException">The row is invalid.</exception>
@@ -30,7 +30,7 @@ internal sealed class ImportEncoder(
         byte[] key = [.. request.Space.Prefix.Span, .. row.Key];
         if (CheckRow(key, row, request.Kind) is { } refusal)
             throw new InvalidDataException(refusal);
-        return BulkKeys.IsEncoded(request.Kind, scope.Mode) ? Memcomparable.Encode(key) : key;
+        return BulkKeyValidator.IsEncoded(request.Kind, scope.Mode) ? Memcomparable.Encode(key) : key;
     }
 
     public void Put(byte[] regionKey, PackedRow row)
@@ -61,7 +61,7 @@ internal sealed class ImportEncoder(
             return refusal;
         if (scope.Mode == APIVersion.V2 && KeyspaceKeys.IsRaw(key) != (kind == KeyKind.Raw))
             return $"invalid key mode: key {KeyText.Brief(key)} is not of the request's kind";
-        if (scope.Mode == APIVersion.V2 && !hasKeyspace && TxnKeys.CheckUnreserved(key) is { } reserved)
+        if (scope.Mode == APIVersion.V2 && !hasKeyspace && TxnKeyValidator.CheckUnreserved(key) is { } reserved)
             return reserved;
         return row.ValidUntil != 0 && (kind == KeyKind.Transactional || scope.Mode == APIVersion.V1)
             ? $"key {KeyText.Brief(key)} cannot expire: only raw keys in the API modes v1ttl and v2 can"

@@ -39,7 +39,7 @@ internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, R
 
     public static string? Check(ImportRowsRequest request, APIVersion mode)
     {
-        if (BulkKeys.CheckSpace(request.Space, mode) is { } problem)
+        if (BulkKeyValidator.CheckSpace(request.Space, mode) is { } problem)
             return problem;
         if (request.ImportId == 0 && (request.Upload is null || request.Kind == KeyKind.Raw))
             return "only an upload of transactional rows needs no import's id";

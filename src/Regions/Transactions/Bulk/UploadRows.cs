@@ -11,15 +11,15 @@ namespace TiKvActors.Regions.Transactions.Bulk;
 
 /// <summary>A client's request to add rows to an upload.</summary>
 internal sealed class UploadRows(ImportRowsRequest request, TimeSpan deadline, RequestScope scope)
-    : UploadRequest(request.Context, deadline, request.Upload, request.CommitTs)
+    : SstUploadRequest(request.Context, deadline, request.Upload, request.CommitTs)
 {
     public override bool IsToOpenRegion => request.ImportId == 0;
 
-    public override void WriteTo(SstBuilder files, Region region, UploadedKeys keys)
+    public override void WriteTo(SstBuilder files, Region region, UploadKeyRange keys)
     {
         var onlyEnds = Part is { IsLast: true, Number: > 0 };
         // An applier has to see each row of the lock CF.
-        if ((request.Rows.IsEmpty && !onlyEnds) || RawKeys.Family(request.Space.Cf) != ColumnFamily.Default)
+        if ((request.Rows.IsEmpty && !onlyEnds) || RawRequestValidator.Family(request.Space.Cf) != ColumnFamily.Default)
             throw new InvalidDataException("each part of an upload needs rows, and only of column family default");
         var encoder = new ImportEncoder(request, scope, files.Put);
         foreach (var row in PackedRow.All(request.Rows.Span))

@@ -17,10 +17,10 @@ internal sealed class BatchRollback(BatchRollbackRequest request) : TxnCommand
 
     public override TxnDecision Decide(MvccReader reader, Region region)
     {
-        var writes = new TxnWrites();
+        var writes = new TxnWriteBatch();
         foreach (var key in _keys)
         {
-            var record = KeyRollbacks.RollBackAny(reader, writes, key, request.StartVersion, isProtected: false);
+            var record = RollbackAction.RollBackAny(reader, writes, key, request.StartVersion, isProtected: false);
             if (record.Status != TxnRecordStatus.Committed)
                 continue;
             var error = KeyErrors.AlreadyCommitted(key, request.StartVersion, record);

@@ -32,10 +32,10 @@ internal sealed class CheckSecondaryLocks(CheckSecondaryLocksRequest request) : 
             }
 
             // One missing lock determines the outcome of the whole transaction.
-            var writes = new TxnWrites();
+            var writes = new TxnWriteBatch();
             if (isOwn)
                 writes.DeleteLock(key);
-            var record = KeyRollbacks.RollBackUnlocked(
+            var record = RollbackAction.RollBackUnlocked(
                 reader,
                 writes,
                 key,

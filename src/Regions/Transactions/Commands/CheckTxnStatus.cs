@@ -30,7 +30,7 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
 
     public override TxnDecision Decide(MvccReader reader, Region region)
     {
-        var writes = new TxnWrites();
+        var writes = new TxnWriteBatch();
         var found = reader.ReadLock(Key.Span);
         var response =
             found?.StartTs == request.LockTs
@@ -39,9 +39,9 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
         return new TxnDecision.Respond(response, writes);
     }
 
-    private CheckTxnStatusResponse DecideLocked(MvccReader reader, TxnWrites writes, LockRecord found)
+    private CheckTxnStatusResponse DecideLocked(MvccReader reader, TxnWriteBatch writes, LockRecord found)
     {
-        if (request.VerifyIsPrimary && !KeyRollbacks.IsPrimary(Key, found))
+        if (request.VerifyIsPrimary && !RollbackAction.IsPrimary(Key, found))
             return DecideMismatch(reader, writes, found);
         // An async commit is decided by all its locks, not by the age of the primary's.
         if (found.UseAsyncCommit && !request.ForceSyncCommit)
@@ -56,13 +56,13 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
             return Decided(record);
         }
 
-        if (TxnTimes.IsExpired(found, request.CurrentTs))
+        if (LockExpiry.IsExpired(found, request.CurrentTs))
             return Expire(reader, writes, found);
         return PushMinCommitTs(writes, found);
     }
 
     /// <summary>A pessimistic transaction can change its primary as long as it prewrites nothing.</summary>
-    private CheckTxnStatusResponse DecideMismatch(MvccReader reader, TxnWrites writes, LockRecord found)
+    private CheckTxnStatusResponse DecideMismatch(MvccReader reader, TxnWriteBatch writes, LockRecord found)
     {
         if (request.ResolvingPessimisticLock || found.Kind != LockKind.Pessimistic)
             return new CheckTxnStatusResponse { Error = KeyErrors.PrimaryMismatch(Key, found) };
@@ -74,7 +74,7 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
         return response;
     }
 
-    private CheckTxnStatusResponse Expire(MvccReader reader, TxnWrites writes, LockRecord found)
+    private CheckTxnStatusResponse Expire(MvccReader reader, TxnWriteBatch writes, LockRecord found)
     {
         if (found.Kind == LockKind.Pessimistic && request.ResolvingPessimisticLock)
         {
@@ -83,13 +83,13 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
             return new CheckTxnStatusResponse { Action = Action.TtlexpirePessimisticRollback };
         }
 
-        var record = KeyRollbacks.RollBack(reader, writes, Key, found);
+        var record = RollbackAction.RollBack(reader, writes, Key, found);
         return record.Status == TxnRecordStatus.Committed
             ? Decided(record)
             : new CheckTxnStatusResponse { Action = Action.TtlexpireRollback };
     }
 
-    private CheckTxnStatusResponse PushMinCommitTs(TxnWrites writes, LockRecord found)
+    private CheckTxnStatusResponse PushMinCommitTs(TxnWriteBatch writes, LockRecord found)
     {
         var caller = request.CallerStartTs;
         // A read of the latest version bypasses a primary lock anyway.
@@ -106,7 +106,7 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
         return StillLocked(found, isPushed: caller != 0 && found.MinCommitTs > caller);
     }
 
-    private CheckTxnStatusResponse DecideMissing(MvccReader reader, TxnWrites writes, LockRecord? other)
+    private CheckTxnStatusResponse DecideMissing(MvccReader reader, TxnWriteBatch writes, LockRecord? other)
     {
         if (!request.RollbackIfNotExist || request.ResolvingPessimisticLock)
         {
@@ -118,14 +118,14 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
                 : new CheckTxnStatusResponse { Error = KeyErrors.TxnNotFound(Key, request.LockTs) };
         }
 
-        var record = KeyRollbacks.RollBackUnlocked(reader, writes, Key, request.LockTs, other, isProtected: true);
+        var record = RollbackAction.RollBackUnlocked(reader, writes, Key, request.LockTs, other, isProtected: true);
         return record.Status == TxnRecordStatus.Unknown
             ? new CheckTxnStatusResponse { Action = Action.LockNotExistRollback }
             : Decided(record);
     }
 
     /// <summary>Reports a decided transaction: a commit timestamp of 0 means that it was rolled back.</summary>
-    private static CheckTxnStatusResponse Decided(TxnRecord record) => new() { CommitVersion = record.CommitTs };
+    private static CheckTxnStatusResponse Decided(TxnCommitRecord record) => new() { CommitVersion = record.CommitTs };
 
     private static CheckTxnStatusResponse StillLocked(LockRecord found, bool isPushed) =>
         new()

@@ -24,14 +24,14 @@ internal sealed class Cleanup(CleanupRequest request) : TxnCommand
             request.CurrentTs != 0
             && reader.ReadLock(Key.Span) is { } found
             && found.StartTs == request.StartVersion
-            && !TxnTimes.IsExpired(found, request.CurrentTs)
+            && !LockExpiry.IsExpired(found, request.CurrentTs)
         )
         {
             return new TxnDecision.Respond(new CleanupResponse { Error = KeyErrors.Locked(Key, found) });
         }
 
-        var writes = new TxnWrites();
-        var record = KeyRollbacks.RollBackAny(reader, writes, Key, request.StartVersion, isProtected: true);
+        var writes = new TxnWriteBatch();
+        var record = RollbackAction.RollBackAny(reader, writes, Key, request.StartVersion, isProtected: true);
         return new TxnDecision.Respond(new CleanupResponse { CommitVersion = record.CommitTs }, writes);
     }
 }

@@ -46,7 +46,7 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from, int pag
         return keys.Count > 0 ? new TxnDecision.Next(new Step(request, keys, page)) : EndPage(request, page);
     }
 
-    private static TxnDecision EndPage(GCRequest request, GCResponse page, TxnWrites? writes = null)
+    private static TxnDecision EndPage(GCRequest request, GCResponse page, TxnWriteBatch? writes = null)
     {
         if (request.OnePage)
             return new TxnDecision.Respond(page, writes);
@@ -62,7 +62,7 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from, int pag
 
         public override TxnDecision Decide(MvccReader reader, Region region)
         {
-            var writes = new TxnWrites { GcSafePoint = request.SafePoint };
+            var writes = new TxnWriteBatch { GcSafePoint = request.SafePoint };
             for (var i = 0; i < keys.Count; i++)
             {
                 if (!Collect(reader, writes, keys[i]))
@@ -71,11 +71,11 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from, int pag
             return EndPage(request, PageWith(writes), writes);
         }
 
-        private GCResponse PageWith(TxnWrites writes) =>
+        private GCResponse PageWith(TxnWriteBatch writes) =>
             new(page) { Removed = page.Removed + (ulong)writes.Mutations.Count };
 
         /// <returns>False if the step is full before the key is done.</returns>
-        private bool Collect(MvccReader reader, TxnWrites writes, ByteString key)
+        private bool Collect(MvccReader reader, TxnWriteBatch writes, ByteString key)
         {
             CommittedWrite? lastChange = null;
             for (
@@ -102,7 +102,7 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from, int pag
             return true;
         }
 
-        private static void Remove(TxnWrites writes, ByteString key, CommittedWrite found)
+        private static void Remove(TxnWriteBatch writes, ByteString key, CommittedWrite found)
         {
             writes.DeleteWrite(key, found.CommitTs);
             if (found.Write is { Kind: WriteKind.Put, ShortValue: null })

@@ -17,10 +17,10 @@ internal sealed class Commit(CommitRequest request) : TxnCommand
 
     public override TxnDecision Decide(MvccReader reader, Region region)
     {
-        var writes = new TxnWrites();
+        var writes = new TxnWriteBatch();
         foreach (var key in _keys)
         {
-            if (KeyCommits.Commit(reader, writes, key, request.StartVersion, request.CommitVersion) is { } error)
+            if (CommitAction.Commit(reader, writes, key, request.StartVersion, request.CommitVersion) is { } error)
                 return new TxnDecision.Respond(new CommitResponse { Error = error }, StopPushes(reader, key, error));
         }
 
@@ -31,11 +31,11 @@ internal sealed class Commit(CommitRequest request) : TxnCommand
     /// A serializable transaction checks its reads again after each push of its min_commit_ts, so readers could starve
     /// it.
     /// </summary>
-    private TxnWrites? StopPushes(MvccReader reader, ByteString key, KeyError error)
+    private TxnWriteBatch? StopPushes(MvccReader reader, ByteString key, KeyError error)
     {
         if (!request.StopsPushes || error.CommitTsExpired is null)
             return null;
-        var writes = new TxnWrites();
+        var writes = new TxnWriteBatch();
         writes.PutLock(key, reader.ReadLock(key.Span)! with { RefusesPushes = true });
         return writes;
     }

@@ -49,7 +49,7 @@ internal sealed class DestroyRange(
         }
     }
 
-    public override void Succeed() => scope.Responder.Respond(TikvResponses.ResponseTo(request));
+    public override void Succeed() => scope.Responder.Respond(ResponseTypeLookup.ResponseTo(request));
 
     public override void Fail(Error error) => scope.Responder.Respond(RequestScope.Fail(request, error));
 }

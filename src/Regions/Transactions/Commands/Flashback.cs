@@ -32,7 +32,7 @@ internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? a
             return new TxnDecision.Respond(
                 new FlashbackToVersionResponse
                 {
-                    Error = Protocol.Errors.BelowSafePoint.Describe(request.Version, region.GcSafePoint),
+                    Error = Protocol.Errors.BelowSafePointError.Describe(request.Version, region.GcSafePoint),
                 }
             );
         var (start, end) = RequestKeys.RangeOf(request.StartKey, request.EndKey);
@@ -67,7 +67,7 @@ internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? a
 
         public override TxnDecision Decide(MvccReader reader, Region region)
         {
-            var writes = new TxnWrites();
+            var writes = new TxnWriteBatch();
             for (var i = 0; i < keys.Count; i++)
             {
                 if (!Restore(reader, writes, keys[i]))
@@ -78,7 +78,7 @@ internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? a
         }
 
         /// <returns>False if the step is full. A value that exceeds the limit gets its own step.</returns>
-        private bool Restore(MvccReader reader, TxnWrites writes, ByteString key)
+        private bool Restore(MvccReader reader, TxnWriteBatch writes, ByteString key)
         {
             var was = reader.FindPut(key.Span, request.Version, request.Version)?.Write;
             var longValue = was is { ShortValue: null } ? reader.ReadValue(key.Span, was) : null;

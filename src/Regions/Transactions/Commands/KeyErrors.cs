@@ -120,11 +120,11 @@ internal static class KeyErrors
     public static KeyError PrimaryMismatch(ByteString key, LockRecord found) =>
         new() { PrimaryMismatch = new PrimaryMismatch { LockInfo = found.ToLockInfo(key.Span) } };
 
-    public static KeyError AlreadyCommitted(ByteString key, ulong startTs, TxnRecord record) =>
+    public static KeyError AlreadyCommitted(ByteString key, ulong startTs, TxnCommitRecord record) =>
         Abort(key, startTs, $"already committed at {record.CommitTs}");
 
     public static KeyError BelowSafePoint(ulong startTs, ulong safePoint) =>
-        new() { Abort = Protocol.Errors.BelowSafePoint.Describe(startTs, safePoint) };
+        new() { Abort = Protocol.Errors.BelowSafePointError.Describe(startTs, safePoint) };
 
     /// <summary>An error that a client can only report, not handle.</summary>
     /// <param name="reason">Follows the key in the message.</param>

@@ -7,7 +7,7 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>Selects and resolves the locks for a <see cref="LockSweep"/>.</summary>
-internal interface ILockSweep
+internal interface ILockSweepPolicy
 {
     /// <summary>The range to search, in region keys. Only its part inside the region counts.</summary>
     (ByteString Start, ByteString End) Range => (ByteString.Empty, ByteString.Empty);
@@ -15,7 +15,7 @@ internal interface ILockSweep
     bool Covers(LockRecord found);
 
     /// <returns>An error ends the sweep; null continues it.</returns>
-    KeyError? End(MvccReader reader, TxnWrites writes, ByteString key, LockRecord found);
+    KeyError? End(MvccReader reader, TxnWriteBatch writes, ByteString key, LockRecord found);
 
     IMessage Respond(KeyError? error);
 }
@@ -25,7 +25,7 @@ internal interface ILockSweep
 /// that still exist.
 /// </summary>
 /// <param name="after">The last region key of the previous step.</param>
-internal sealed class LockSweep(ILockSweep sweep, ByteString? after = null) : TxnCommand
+internal sealed class LockSweep(ILockSweepPolicy sweep, ByteString? after = null) : TxnCommand
 {
     private const int LocksPerStep = 256;
     private const int BytesPerStep = 1024 * 1024;
@@ -49,13 +49,13 @@ internal sealed class LockSweep(ILockSweep sweep, ByteString? after = null) : Tx
         );
     }
 
-    private sealed class Step(ILockSweep sweep, List<ByteString> keys, LockSweep? next) : TxnCommand
+    private sealed class Step(ILockSweepPolicy sweep, List<ByteString> keys, LockSweep? next) : TxnCommand
     {
         public override IReadOnlyList<ByteString> Keys => keys;
 
         public override TxnDecision Decide(MvccReader reader, Region region)
         {
-            var writes = new TxnWrites();
+            var writes = new TxnWriteBatch();
             for (var i = 0; i < keys.Count; i++)
             {
                 if (writes.Bytes >= BytesPerStep)

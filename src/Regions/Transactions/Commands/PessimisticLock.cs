@@ -59,7 +59,7 @@ internal sealed class PessimisticLock : TxnCommand
                 Fail(KeyErrors.Released(key, _request.StartVersion, holder, commitTs, _request.PrimaryLock))
             );
         }
-        var writes = new TxnWrites();
+        var writes = new TxnWriteBatch();
         var response = new PessimisticLockResponse();
         for (var i = 0; i < _requestKeys.Length; i++)
         {
@@ -105,7 +105,7 @@ internal sealed class PessimisticLock : TxnCommand
         return new TxnDecision.WaitForLock(key, _request.StartVersion, found, refusal, timeout, then);
     }
 
-    private Result Lock(MvccReader reader, TxnWrites writes, ByteString key, bool mustNotExist)
+    private Result Lock(MvccReader reader, TxnWriteBatch writes, ByteString key, bool mustNotExist)
     {
         var newest = reader.SeekWrite(key.Span, ulong.MaxValue);
         var conflict = newest?.CommitTs > _request.ForUpdateTs ? newest : null;
@@ -153,7 +153,13 @@ internal sealed class PessimisticLock : TxnCommand
     /// Handles a key that the transaction has already locked: the request was retried, or another statement locks the
     /// key at a later timestamp.
     /// </summary>
-    private Result LockAgain(MvccReader reader, TxnWrites writes, ByteString key, LockRecord found, bool mustNotExist)
+    private Result LockAgain(
+        MvccReader reader,
+        TxnWriteBatch writes,
+        ByteString key,
+        LockRecord found,
+        bool mustNotExist
+    )
     {
         if (found.Kind != LockKind.Pessimistic)
             return Result.Fail(

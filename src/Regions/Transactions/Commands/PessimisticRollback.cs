@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// request without keys releases all pessimistic locks of the transaction in the region. Compare TiKV's
 /// src/storage/txn/commands/pessimistic_rollback.rs.
 /// </summary>
-internal sealed class PessimisticRollback(PessimisticRollbackRequest request) : TxnCommand, ILockSweep
+internal sealed class PessimisticRollback(PessimisticRollbackRequest request) : TxnCommand, ILockSweepPolicy
 {
     private readonly ByteString[] _keys = RequestKeys.SortedOf(request.Keys);
 
@@ -20,7 +20,7 @@ internal sealed class PessimisticRollback(PessimisticRollbackRequest request) : 
     {
         if (_keys.Length == 0)
             return new LockSweep(this).Decide(reader, region);
-        var writes = new TxnWrites();
+        var writes = new TxnWriteBatch();
         foreach (var key in _keys)
         {
             if (reader.ReadLock(key.Span) is { } found && Covers(found))
@@ -35,7 +35,7 @@ internal sealed class PessimisticRollback(PessimisticRollbackRequest request) : 
         && found.StartTs == request.StartVersion
         && found.ForUpdateTs <= request.ForUpdateTs;
 
-    public KeyError? End(MvccReader reader, TxnWrites writes, ByteString key, LockRecord found)
+    public KeyError? End(MvccReader reader, TxnWriteBatch writes, ByteString key, LockRecord found)
     {
         writes.DeleteLock(key);
         return null;

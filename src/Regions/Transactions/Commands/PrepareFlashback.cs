@@ -9,7 +9,7 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// The first phase of a flashback. The region stops accepting other requests, then every transaction that has a lock in
 /// the range is rolled back.
 /// </summary>
-internal sealed class PrepareFlashback(PrepareFlashbackToVersionRequest request) : TxnCommand, ILockSweep
+internal sealed class PrepareFlashback(PrepareFlashbackToVersionRequest request) : TxnCommand, ILockSweepPolicy
 {
     public override IReadOnlyList<ByteString> Keys => [];
 
@@ -25,7 +25,7 @@ internal sealed class PrepareFlashback(PrepareFlashbackToVersionRequest request)
             ? new TxnDecision.Respond(
                 new PrepareFlashbackToVersionResponse
                 {
-                    Error = Protocol.Errors.BelowSafePoint.Describe(request.Version, region.GcSafePoint),
+                    Error = Protocol.Errors.BelowSafePointError.Describe(request.Version, region.GcSafePoint),
                 }
             )
             : new TxnDecision.SetFlashback(request.StartTs, new TxnDecision.Next(this));
@@ -33,9 +33,9 @@ internal sealed class PrepareFlashback(PrepareFlashbackToVersionRequest request)
 
     public bool Covers(LockRecord found) => true;
 
-    public KeyError? End(MvccReader reader, TxnWrites writes, ByteString key, LockRecord found)
+    public KeyError? End(MvccReader reader, TxnWriteBatch writes, ByteString key, LockRecord found)
     {
-        KeyRollbacks.RollBack(reader, writes, key, found);
+        RollbackAction.RollBack(reader, writes, key, found);
         return null;
     }
 

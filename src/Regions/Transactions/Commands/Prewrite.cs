@@ -135,7 +135,7 @@ internal sealed class Prewrite : TxnCommand
             return Respond(_isOnePhase ? OnePhase(commitTs) : AsyncCommit(commitTs), commitTs);
         }
 
-        private TxnDecision.Respond Respond(TxnWrites? writes, ulong commitTs)
+        private TxnDecision.Respond Respond(TxnWriteBatch? writes, ulong commitTs)
         {
             var response = new PrewriteResponse();
             if (_isOnePhase)
@@ -147,7 +147,7 @@ internal sealed class Prewrite : TxnCommand
 
         private TxnDecision.Respond TwoPhases()
         {
-            var writes = new TxnWrites();
+            var writes = new TxnWriteBatch();
             foreach (var planned in Locks)
             {
                 PutLongValue(writes, planned);
@@ -157,9 +157,9 @@ internal sealed class Prewrite : TxnCommand
             return new TxnDecision.Respond(new PrewriteResponse(), writes);
         }
 
-        private TxnWrites AsyncCommit(ulong minCommitTs)
+        private TxnWriteBatch AsyncCommit(ulong minCommitTs)
         {
-            var writes = new TxnWrites();
+            var writes = new TxnWriteBatch();
             foreach (var planned in Locks)
             {
                 PutLongValue(writes, planned);
@@ -177,13 +177,13 @@ internal sealed class Prewrite : TxnCommand
             return writes;
         }
 
-        private TxnWrites OnePhase(ulong commitTs)
+        private TxnWriteBatch OnePhase(ulong commitTs)
         {
-            var writes = new TxnWrites();
+            var writes = new TxnWriteBatch();
             foreach (var planned in Locks)
             {
                 PutLongValue(writes, planned);
-                writes.PutWrite(planned.Key, commitTs, KeyCommits.RecordOf(planned.Lock, commitTs));
+                writes.PutWrite(planned.Key, commitTs, CommitAction.RecordOf(planned.Lock, commitTs));
                 if (planned.ReplacesLock)
                     writes.DeleteLock(planned.Key);
             }
@@ -191,7 +191,7 @@ internal sealed class Prewrite : TxnCommand
             return writes;
         }
 
-        private void PutLongValue(TxnWrites writes, PlannedLock planned)
+        private void PutLongValue(TxnWriteBatch writes, PlannedLock planned)
         {
             if (planned.Lock is { Kind: LockKind.Put, ShortValue: null })
                 writes.PutValue(planned.Key, request.StartVersion, planned.Mutation.Value);

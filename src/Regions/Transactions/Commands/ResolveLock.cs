@@ -9,7 +9,7 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// Resolves the locks of transactions whose outcome the client knows: on the listed keys, or, if the request lists
 /// none, in the whole region. Compare TiKV's src/storage/txn/commands/resolve_lock.rs.
 /// </summary>
-internal sealed class ResolveLock : TxnCommand, ILockSweep
+internal sealed class ResolveLock : TxnCommand, ILockSweepPolicy
 {
     private readonly ByteString[] _keys;
 
@@ -34,7 +34,7 @@ internal sealed class ResolveLock : TxnCommand, ILockSweep
     {
         if (_keys.Length == 0)
             return new LockSweep(this).Decide(reader, region);
-        var writes = new TxnWrites();
+        var writes = new TxnWriteBatch();
         foreach (var key in _keys)
         {
             if (End(reader, writes, key) is { } error)
@@ -46,22 +46,22 @@ internal sealed class ResolveLock : TxnCommand, ILockSweep
 
     public bool Covers(LockRecord found) => _outcomes.ContainsKey(found.StartTs);
 
-    public KeyError? End(MvccReader reader, TxnWrites writes, ByteString key, LockRecord found)
+    public KeyError? End(MvccReader reader, TxnWriteBatch writes, ByteString key, LockRecord found)
     {
         if (_outcomes[found.StartTs] is not 0 and var commitTs)
-            return KeyCommits.Commit(reader, writes, key, found.StartTs, commitTs, isDecided: true);
-        KeyRollbacks.RollBack(reader, writes, key, found);
+            return CommitAction.Commit(reader, writes, key, found.StartTs, commitTs, isDecided: true);
+        RollbackAction.RollBack(reader, writes, key, found);
         return null;
     }
 
     public IMessage Respond(KeyError? error) => new ResolveLockResponse { Error = error };
 
-    private KeyError? End(MvccReader reader, TxnWrites writes, ByteString key)
+    private KeyError? End(MvccReader reader, TxnWriteBatch writes, ByteString key)
     {
         if (_outcomes[_startTs] is not 0 and var commitTs)
-            return KeyCommits.Commit(reader, writes, key, _startTs, commitTs, isDecided: true);
+            return CommitAction.Commit(reader, writes, key, _startTs, commitTs, isDecided: true);
         return
-            KeyRollbacks.RollBackAny(reader, writes, key, _startTs, isProtected: false)
+            RollbackAction.RollBackAny(reader, writes, key, _startTs, isProtected: false)
                 is { Status: TxnRecordStatus.Committed } record
             ? KeyErrors.AlreadyCommitted(key, _startTs, record)
             : null;

@@ -38,14 +38,15 @@ internal abstract record TxnDecision
     /// If not 0, the timestamp at which the transaction commits, or from which on it can. A read at or above it that
     /// comes after the proposal has to see the writes.
     /// </param>
-    internal sealed record Respond(IMessage Response, TxnWrites? Writes = null, ulong AsyncCommitTs = 0) : TxnDecision;
+    internal sealed record Respond(IMessage Response, TxnWriteBatch? Writes = null, ulong AsyncCommitTs = 0)
+        : TxnDecision;
 
     /// <summary>
     /// Continues with another step, which latches its own keys, once <paramref name="Writes"/> are committed in the
     /// log. The request's epoch has to be checked again then: if the region was split, the command would miss the keys
     /// that it lost.
     /// </summary>
-    internal sealed record Next(TxnCommand Command, TxnWrites? Writes = null) : TxnDecision;
+    internal sealed record Next(TxnCommand Command, TxnWriteBatch? Writes = null) : TxnDecision;
 
     /// <summary>
     /// Closes the region to all requests but those of a flashback, or opens it again. Then continues, or answers.

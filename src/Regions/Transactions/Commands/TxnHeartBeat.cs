@@ -22,7 +22,7 @@ internal sealed class TxnHeartBeat(TxnHeartBeatRequest request) : TxnCommand
             );
         if (found.TtlMs >= request.AdviseLockTtl)
             return new TxnDecision.Respond(new TxnHeartBeatResponse { LockTtl = found.TtlMs });
-        var writes = new TxnWrites();
+        var writes = new TxnWriteBatch();
         writes.PutLock(Key, found with { TtlMs = request.AdviseLockTtl });
         return new TxnDecision.Respond(new TxnHeartBeatResponse { LockTtl = request.AdviseLockTtl }, writes);
     }

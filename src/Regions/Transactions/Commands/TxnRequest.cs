@@ -72,11 +72,11 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
     private static Error? CheckFlashback(Region region, ulong startTs) =>
         region.IsInFlashback && region.FlashbackStartTs == startTs
             ? null
-            : RegionState.CheckFlashback(region, region.IsInFlashback ? 0 : RegionState.FlashbackFlag);
+            : RegionTransitions.CheckFlashback(region, region.IsInFlashback ? 0 : RegionTransitions.FlashbackFlag);
 
     public override bool CommitsAboveReads => _decision is TxnDecision.CommitAboveReads;
 
-    public override LatchedStep Conclude(ulong? highestReadTs)
+    public override LatchedDecision Conclude(ulong? highestReadTs)
     {
         var decision = _decision is TxnDecision.CommitAboveReads timed
             ? timed.ChooseCommitTs(highestReadTs)
@@ -84,10 +84,10 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
         if (decision is not TxnDecision.SetFlashback flashback)
             return Conclude(decision);
         Conclude(flashback.Then);
-        return new LatchedStep.SetFlashback(flashback.StartTs);
+        return new LatchedDecision.SetFlashback(flashback.StartTs);
     }
 
-    private LatchedStep Conclude(TxnDecision? decision)
+    private LatchedDecision Conclude(TxnDecision? decision)
     {
         switch (decision)
         {
@@ -100,7 +100,7 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
             case TxnDecision.WaitForLock wait:
                 _response = wait.Refusal;
                 _command = wait.Then;
-                return new LatchedStep.Wait(wait.Key, wait.StartTs, wait.Lock.StartTs, wait.Timeout);
+                return new LatchedDecision.Wait(wait.Key, wait.StartTs, wait.Lock.StartTs, wait.Timeout);
             default:
                 throw new InvalidOperationException(
                     $"{_command.GetType().Name} returned an unknown decision: {decision}"
@@ -121,7 +121,7 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 
     public override void Deadlocked(Deadlock deadlock)
     {
-        var refusal = (IKeyErrorsResponse)Protocol.TikvResponses.ResponseTo(message);
+        var refusal = (IKeyErrorsResponse)Protocol.ResponseTypeLookup.ResponseTo(message);
         refusal.Errors.Add(new KeyError { Deadlock = deadlock });
         _response = refusal;
     }
@@ -130,10 +130,10 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 
     public override void FailRead(string reason) => scope.Responder.Respond(scope.Fail(message, reason));
 
-    private static LatchedStep.Write Write(TxnWrites? writes) =>
+    private static LatchedDecision.Write Write(TxnWriteBatch? writes) =>
         writes is null
-            ? new LatchedStep.Write([], 0)
-            : new LatchedStep.Write(writes.Mutations, writes.Bytes)
+            ? new LatchedDecision.Write([], 0)
+            : new LatchedDecision.Write(writes.Mutations, writes.Bytes)
             {
                 Unlocked = writes.Unlocked,
                 Locked = writes.Locked,

@@ -45,7 +45,7 @@ internal static class ApiV1Requests
     /// </summary>
     /// <param name="region">The store's leadership of that region; null if it doesn't lead it.</param>
     /// <returns>Null if the client is right, or names no region.</returns>
-    public static Error? CheckRegion(Context context, Leadership? region)
+    public static Error? CheckRegion(Context context, SharedLeaderState? region)
     {
         if (context.RegionId == 0)
             return null;
@@ -59,7 +59,7 @@ internal static class ApiV1Requests
     /// <summary>Returns the request for the keyspace DEFAULT. It names no region.</summary>
     /// <param name="request">An API V1 request. It is not changed.</param>
     /// <param name="region">The region that it names, to whose bounds ranges are clamped. Null: it names none.</param>
-    public static IRegionRequest Translate(IRegionRequest request, Leadership? region)
+    public static IRegionRequest Translate(IRegionRequest request, SharedLeaderState? region)
     {
         var translated = WithPrefixes(request, region);
         translated.Context = new Context(request.Context)
@@ -72,7 +72,7 @@ internal static class ApiV1Requests
         return translated;
     }
 
-    private static IRegionRequest WithPrefixes(IRegionRequest request, Leadership? region)
+    private static IRegionRequest WithPrefixes(IRegionRequest request, SharedLeaderState? region)
     {
         switch (request)
         {
@@ -141,7 +141,7 @@ internal static class ApiV1Requests
 
     /// <summary>Returns the part of a range that is within the region's bounds. It may be empty.</summary>
     /// <param name="isReverse">True if the start is the exclusive upper bound, and the end the lower one.</param>
-    private static KeyRange Range(ByteString start, ByteString end, bool isReverse, Leadership? region)
+    private static KeyRange Range(ByteString start, ByteString end, bool isReverse, SharedLeaderState? region)
     {
         var plainLower = KeyRanges.MaxStart(isReverse ? end : start, region?.StartKey ?? ByteString.Empty);
         var plainUpper = KeyRanges.MinEnd(isReverse ? start : end, region?.EndKey ?? ByteString.Empty);

@@ -56,7 +56,7 @@ internal abstract class RawRead(IRegionRequest request, TimeSpan deadline, Reque
     {
         foreach (var range in ranges)
         {
-            if (RowScan.CheckStart(region, RegionKey(range.StartKey), isReverse) is { } error)
+            if (RawRowScanner.CheckStart(region, RegionKey(range.StartKey), isReverse) is { } error)
                 return error;
         }
 
@@ -79,7 +79,7 @@ internal sealed class RawGet(RawGetRequest request, TimeSpan deadline, RequestSc
 
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
-        var live = ReadLive(snapshot, RawKeys.Family(request.Cf), _key, clock.UnixMilliseconds);
+        var live = ReadLive(snapshot, RawRequestValidator.Family(request.Cf), _key, clock.UnixMilliseconds);
         Scope.Respond(
             live is { } found ? new RawGetResponse { Value = found.Value } : new RawGetResponse { NotFound = true }
         );
@@ -99,7 +99,7 @@ internal sealed class RawGetTtl(RawGetKeyTTLRequest request, TimeSpan deadline, 
 
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
-        var live = ReadLive(snapshot, RawKeys.Family(request.Cf), _key, clock.UnixMilliseconds);
+        var live = ReadLive(snapshot, RawRequestValidator.Family(request.Cf), _key, clock.UnixMilliseconds);
         Scope.Respond(
             live is { } found
                 ? new RawGetKeyTTLResponse { Ttl = found.Ttl }
@@ -127,11 +127,12 @@ internal sealed class RawBatchGet(RawBatchGetRequest request, TimeSpan deadline,
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
         var response = new RawBatchGetResponse();
-        var pairs = new BatchGetPairs(response.Pairs, Scope.MaxResponseBytes);
+        var pairs = new BatchGetCollector(response.Pairs, Scope.MaxResponseBytes);
         for (var i = 0; i < _keys.Length; i++)
         {
             if (
-                ReadLive(snapshot, RawKeys.Family(request.Cf), _keys[i], clock.UnixMilliseconds) is { } found
+                ReadLive(snapshot, RawRequestValidator.Family(request.Cf), _keys[i], clock.UnixMilliseconds)
+                    is { } found
                 && !Scope.TryReserveRow(pairs.Add(new KvPair { Key = request.Keys[i], Value = found.Value }))
             )
                 break;
@@ -160,14 +161,14 @@ internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, Request
     public override ByteString PickKey(Random random) => request.Reverse ? _upper : _lower;
 
     public override Error? CheckKeys(Region region) =>
-        RowScan.CheckStart(region, request.Reverse ? _upper : _lower, request.Reverse);
+        RawRowScanner.CheckStart(region, request.Reverse ? _upper : _lower, request.Reverse);
 
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
-        var scan = new RowScan(
+        var scan = new RawRowScanner(
             snapshot,
             Mode,
-            RawKeys.Family(request.Cf),
+            RawRequestValidator.Family(request.Cf),
             region,
             _lower,
             _upper,
@@ -221,10 +222,10 @@ internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadlin
         foreach (var range in request.Ranges)
         {
             var (lower, upper) = request.Reverse ? (range.EndKey, range.StartKey) : (range.StartKey, range.EndKey);
-            var scan = new RowScan(
+            var scan = new RawRowScanner(
                 snapshot,
                 Mode,
-                RawKeys.Family(request.Cf),
+                RawRequestValidator.Family(request.Cf),
                 region,
                 RegionKey(lower),
                 RegionKey(upper),
@@ -271,7 +272,7 @@ internal sealed class RawChecksumRead(RawChecksumRequest request, TimeSpan deadl
         var skippedBytes = request.WithoutPrefix && Mode == APIVersion.V2 ? KeyspaceKeys.PrefixBytes : 0;
         foreach (var range in request.Ranges)
         {
-            var scan = new RowScan(
+            var scan = new RawRowScanner(
                 snapshot,
                 Mode,
                 ColumnFamily.Default,

@@ -97,7 +97,7 @@ internal sealed class RawCompareAndSwap(RawCASRequest request, TimeSpan deadline
     public override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
         _now = clock.UnixMilliseconds;
-        if (snapshot.Get(RawKeys.Family(request.Cf), _keys[0].Span) is { } stored)
+        if (snapshot.Get(RawRequestValidator.Family(request.Cf), _keys[0].Span) is { } stored)
         {
             var value = RawValue.Decode(scope.Mode, _keys[0].Span, stored);
             _current = value.IsExpiredAt(_now) ? null : ByteString.CopyFrom(value.UserValue);
@@ -108,13 +108,13 @@ internal sealed class RawCompareAndSwap(RawCASRequest request, TimeSpan deadline
             : _current is not null && _current.Equals(request.PreviousValue);
     }
 
-    public override LatchedStep Conclude(ulong? highestReadTs)
+    public override LatchedDecision Conclude(ulong? highestReadTs)
     {
         if (!_matches)
-            return new LatchedStep.Write([], 0);
+            return new LatchedDecision.Write([], 0);
         return request.Delete
-            ? new LatchedStep.Write([RawWrite.Delete(scope.Mode, request.Cf, request.Key)], _keys[0].Length)
-            : new LatchedStep.Write(
+            ? new LatchedDecision.Write([RawWrite.Delete(scope.Mode, request.Cf, request.Key)], _keys[0].Length)
+            : new LatchedDecision.Write(
                 [RawWrite.Put(scope.Mode, request.Cf, request.Key, request.Value, request.Ttl, _now)],
                 _keys[0].Length + request.Value.Length
             );

@@ -30,7 +30,7 @@ internal sealed class CheckReads : ClientRead
         : base(request, deadline, scope)
     {
         _request = request;
-        var keys = new TxnKeys(request.Context, scope.Mode);
+        var keys = new TxnKeyValidator(request.Context, scope.Mode);
         foreach (var range in request.Ranges)
         {
             var isOneKey = KeyRanges.IsOneKey(range.StartKey, range.EndKey);
@@ -47,7 +47,7 @@ internal sealed class CheckReads : ClientRead
     public override ulong ReadTs => _request.CommitVersion;
 
     /// <returns>Why the request is invalid; null if it is valid.</returns>
-    public static string? Check(CheckReadsRequest request, TxnKeys keys)
+    public static string? Check(CheckReadsRequest request, TxnKeyValidator keys)
     {
         if (request.CommitVersion <= request.StartVersion || request.CommitVersion == ReadView.Latest)
             return $"commit timestamp {request.CommitVersion} is not a timestamp after {request.StartVersion}";
@@ -84,7 +84,7 @@ internal sealed class CheckReads : ClientRead
         // Below the safe point, a deletion may be gone together with the versions that it has hidden.
         if (_request.StartVersion < region.GcSafePoint)
         {
-            FailRead(BelowSafePoint.Describe(_request.StartVersion, region.GcSafePoint));
+            FailRead(BelowSafePointError.Describe(_request.StartVersion, region.GcSafePoint));
             return;
         }
 
@@ -111,7 +111,7 @@ internal sealed class CheckReads : ClientRead
     /// <summary>A range deletion leaves no records, and ingested rows may have older timestamps.</summary>
     private KeyError? FindRangeDeletion(Region region, ByteString start, ByteString end)
     {
-        if (!RangeDeletions.AnyAfter(region, _request.StartVersion, start, end))
+        if (!RangeDeletionHistory.AnyAfter(region, _request.StartVersion, start, end))
             return null;
         return new KeyError
         {

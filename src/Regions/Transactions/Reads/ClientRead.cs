@@ -50,7 +50,7 @@ internal abstract class SnapshotRead(
         )
             safePoint = Math.Max(safePoint, stored.GcSafePoint);
         if (View.Timestamp < safePoint)
-            FailRead(BelowSafePoint.Describe(View.Timestamp, safePoint));
+            FailRead(BelowSafePointError.Describe(View.Timestamp, safePoint));
         else
             Read(snapshot, region, clock);
     }

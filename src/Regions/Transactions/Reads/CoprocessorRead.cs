@@ -67,7 +67,7 @@ internal sealed class CoprocessorRead : SnapshotRead
         _request = request;
         _nonce = nonce;
         _keyspaceBytes = request.Context.ApiVersion == APIVersion.V2 ? KeyspaceKeys.PrefixBytes : 0;
-        var keys = new TxnKeys(request.Context, scope.Mode);
+        var keys = new TxnKeyValidator(request.Context, scope.Mode);
         _ranges = [.. RangesOf(request).SelectMany(r => keys.RegionRangesOf(r.Start, r.End))];
         _bounds =
             _ranges.Count == 0
@@ -98,7 +98,7 @@ internal sealed class CoprocessorRead : SnapshotRead
     /// <summary>
     /// Checks the keyspace of each range. Bounds come from constants in SQL, and so may be longer than any key.
     /// </summary>
-    public static string? Check(Request request, TxnKeys keys) =>
+    public static string? Check(Request request, TxnKeyValidator keys) =>
         request.StartTs == 0
             ? "the request has no start_ts"
             : RangesOf(request)
@@ -231,10 +231,10 @@ internal sealed class CoprocessorRead : SnapshotRead
         while (true)
         {
             var step = scanner.MoveNext(maxKeys: 1);
-            if (step == ScanStep.End)
+            if (step == ScanStopReason.End)
                 break;
             _scanned.TotalVersions++;
-            var outcome = step == ScanStep.Row ? Take(scanner.Key, scanner.Row) : Outcome.Continue;
+            var outcome = step == ScanStopReason.Row ? Take(scanner.Key, scanner.Row) : Outcome.Continue;
             if (outcome != Outcome.Continue)
                 return outcome;
             var readsClock = scanner.KeysPassed % KeysBetweenClockReadings == 0 || _handler.WasLastPairCostly;
@@ -249,7 +249,7 @@ internal sealed class CoprocessorRead : SnapshotRead
         return Outcome.Continue;
     }
 
-    private Outcome Take(ReadOnlySpan<byte> regionKey, SnapshotRow row)
+    private Outcome Take(ReadOnlySpan<byte> regionKey, MvccGetResult row)
     {
         var key = Decode(regionKey);
         if (

@@ -63,7 +63,7 @@ internal sealed class KvBatchGet(BatchGetRequest request, TimeSpan deadline, Req
     protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
         var response = new BatchGetResponse();
-        var pairs = new BatchGetPairs(response.Pairs, Scope.MaxResponseBytes);
+        var pairs = new BatchGetCollector(response.Pairs, Scope.MaxResponseBytes);
         using var reader = new MvccReader(snapshot);
         for (var i = 0; i < _keys.Length; i++)
         {

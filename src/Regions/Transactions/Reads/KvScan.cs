@@ -20,7 +20,7 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
 
     // A reverse scan's start is its exclusive upper bound, its end the inclusive lower one.
     private readonly ByteString _first = RegionKeys.FromTxnKey(request.StartKey);
-    private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = new TxnKeys(
+    private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = new TxnKeyValidator(
         request.Context,
         scope.Mode
     ).RegionRangesOf(
@@ -35,7 +35,7 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
     public override bool Covers(ByteString regionKey) =>
         _parts.Any(p => RegionKeys.Contains(p.Start.Span, p.End.Span, regionKey.Span));
 
-    public override Error? CheckKeys(Region region) => RowScan.CheckStart(region, _first, request.Reverse);
+    public override Error? CheckKeys(Region region) => RawRowScanner.CheckStart(region, _first, request.Reverse);
 
     protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
@@ -86,7 +86,7 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
         while (page.Count < request.Limit)
         {
             var step = scanner.MoveNext(KeysBetweenClockReadings);
-            if (step == ScanStep.End)
+            if (step == ScanStopReason.End)
                 break;
             if (scanner.KeysPassed >= nextClockReading)
             {
@@ -98,7 +98,7 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
                 }
             }
 
-            if (step == ScanStep.Paused)
+            if (step == ScanStopReason.Paused)
                 continue;
             var row = scanner.Row;
             if (row.Error is { Locked: null })

@@ -21,7 +21,7 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
     private readonly ByteString _start = RegionKeys.FromTxnKey(request.StartKey);
     private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = request.AllKeyspaces
         ? [(RegionKeys.FromTxnKey(request.StartKey), RegionKeys.FromTxnKey(request.EndKey))]
-        : new TxnKeys(request.Context, scope.Mode).RegionRangesOf(request.StartKey, request.EndKey);
+        : new TxnKeyValidator(request.Context, scope.Mode).RegionRangesOf(request.StartKey, request.EndKey);
 
     public override bool IsScan => true;
 
@@ -34,7 +34,7 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
         _parts.Any(p => RegionKeys.Contains(p.Start.Span, p.End.Span, regionKey.Span));
 
     public override Error? CheckKeys(Region region) =>
-        request.AllKeyspaces && _start.IsEmpty ? null : RowScan.CheckStart(region, _start, isReverse: false);
+        request.AllKeyspaces && _start.IsEmpty ? null : RawRowScanner.CheckStart(region, _start, isReverse: false);
 
     /// <summary>Also accepts the scan during an import, which looks for locks itself, and must not delay GC.</summary>
     public override Error? CheckOpen(Region region) => region.IsImporting ? null : base.CheckOpen(region);

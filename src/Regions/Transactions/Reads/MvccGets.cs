@@ -41,7 +41,7 @@ internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan
 {
     private const int RecordsBetweenClockReadings = 1024;
 
-    private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = new TxnKeys(
+    private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = new TxnKeyValidator(
         request.Context,
         scope.Mode
     ).RegionRangesOf(ByteString.Empty, ByteString.Empty);

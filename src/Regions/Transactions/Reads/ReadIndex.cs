@@ -9,7 +9,7 @@ namespace TiKvActors.Regions.Transactions.Reads;
 /// that is committed below that timestamp is applied then.
 /// </summary>
 internal sealed class ReadIndex(ReadIndexRequest request, TimeSpan deadline, RequestScope scope)
-    : IndexRequest(request.Context, deadline)
+    : ReadIndexOnlyRequest(request.Context, deadline)
 {
     public override ulong ReadTs => request.StartTs;
 

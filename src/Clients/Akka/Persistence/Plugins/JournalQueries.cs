@@ -10,7 +10,7 @@ namespace TiKvActors.Persistence.Plugins;
 /// <param name="refreshInterval">
 /// The shortest time between two polls for new events. Null: a query ends when it has caught up.
 /// </param>
-internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, TimeSpan? refreshInterval)
+internal sealed class JournalQueries(PluginTables store, EventAdapters adapters, TimeSpan? refreshInterval)
 {
     public IAsyncEnumerable<IEnumerable<string>> PersistenceIds() =>
         FollowAsync(IndexName.PersistenceIds, NoOffset.Instance)

@@ -13,10 +13,10 @@ namespace TiKvActors.Persistence.Plugins;
 /// </summary>
 internal sealed class TikvJournal(Config config) : AsyncWriteJournal
 {
-    private readonly Lazy<PluginStore> _store = PluginStore.Defer(Context.System, config);
-    private readonly EntityQueues _queues = new();
+    private readonly Lazy<PluginTables> _store = PluginTables.Defer(Context.System, config);
+    private readonly EntityCallQueues _queues = new();
 
-    private PluginStore Store => _store.Value;
+    private PluginTables Store => _store.Value;
 
     public override async Task<PersistenceHealthCheckResult> CheckHealthAsync(
         CancellationToken cancellationToken = default
@@ -28,7 +28,7 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
         CancellationToken cancellationToken
     )
     {
-        var sender = EntityIncarnation.Of(Sender, persistenceId);
+        var sender = ObservedEntityState.Of(Sender, persistenceId);
         return _queues.RunAsync(persistenceId, async () =>
         {
             var highest = await Store.ReadHeadAsync(persistenceId, cancellationToken).ConfigureAwait(false);
@@ -40,8 +40,11 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
 
     /// <summary>Returns the entity's highest sequence number after the writes that have started. Thread-safe.</summary>
     /// <exception cref="WriterFencedException">The incarnation knows another number.</exception>
-    public Task<long> CheckFenceAsync(string id, EntityIncarnation? incarnation, CancellationToken cancellationToken) =>
-        _queues.RunAsync(id, async () =>
+    public Task<long> CheckFenceAsync(
+        string id,
+        ObservedEntityState? incarnation,
+        CancellationToken cancellationToken
+    ) => _queues.RunAsync(id, async () =>
         {
             var highest = await Store.Events.ReadHeadAsync(id, cancellationToken).ConfigureAwait(false);
             var known = incarnation?.HighestSequenceNr ?? highest;
@@ -95,7 +98,7 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
         CancellationToken cancellationToken
     )
     {
-        var sender = EntityIncarnation.Of(Sender, persistenceId);
+        var sender = ObservedEntityState.Of(Sender, persistenceId);
         // Only this read is serialized with writes, so that a long deletion delays no write.
         var highest = await CheckFenceAsync(persistenceId, sender, cancellationToken).ConfigureAwait(false);
         // Otherwise one incarnation could delete the events and another the snapshot, each relying on what the other
@@ -115,7 +118,7 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
     /// </summary>
     private async Task WriteAsync(string id, IActorRef sender, IEnumerable<Converted> writes)
     {
-        var incarnation = EntityIncarnation.Of(sender, id);
+        var incarnation = ObservedEntityState.Of(sender, id);
         foreach (var run in EventBatching.Of(writes, write => write.Events.Sum(stored => stored.Bytes)))
         {
             // An actor skips numbers if it has recovered from a snapshot that is ahead of its journal.

@@ -7,11 +7,11 @@ namespace TiKvActors.Persistence.Plugins;
 
 internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
 {
-    private readonly Lazy<PluginStore> _store = PluginStore.Defer(Context.System, config);
-    private readonly EntityQueues _queues = new();
+    private readonly Lazy<PluginTables> _store = PluginTables.Defer(Context.System, config);
+    private readonly EntityCallQueues _queues = new();
     private SnapshotMetadata? _failedSave;
 
-    private PluginStore Store => _store.Value;
+    private PluginTables Store => _store.Value;
 
     public override async Task<PersistenceHealthCheckResult> CheckHealthAsync(
         CancellationToken cancellationToken = default
@@ -128,14 +128,14 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
         });
     }
 
-    private EntityIncarnation? SenderFor(string id)
+    private ObservedEntityState? SenderFor(string id)
     {
-        var sender = EntityIncarnation.Of(Sender, id);
+        var sender = ObservedEntityState.Of(Sender, id);
         sender?.SnapshotStore = this;
         return sender;
     }
 
-    private static SnapshotRange RangeOf(SnapshotSelectionCriteria criteria) =>
+    private static SnapshotCriteria RangeOf(SnapshotSelectionCriteria criteria) =>
         new(
             criteria.MinSequenceNr,
             criteria.MaxSequenceNr,

@@ -68,7 +68,7 @@ internal sealed class EventTable(ITransactionClient transactions, KeyLayout keys
             done = await transactions
                 .RunAsync(
                     transaction => DeleteSomeAsync(transaction, done + 1),
-                    RowTransactions.Options,
+                    PluginTxnOptions.Options,
                     cancellationToken
                 )
                 .ConfigureAwait(false);

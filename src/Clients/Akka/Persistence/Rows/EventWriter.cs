@@ -92,7 +92,7 @@ internal sealed class EventWriter(
             try
             {
                 var heads = await transactions
-                    .RunAsync(transaction => AppendAsync(transaction, batch.Writes), RowTransactions.Options)
+                    .RunAsync(transaction => AppendAsync(transaction, batch.Writes), PluginTxnOptions.Options)
                     .ConfigureAwait(false);
                 foreach (var (write, head) in batch.Writes.Zip(heads))
                     write.Complete(head);

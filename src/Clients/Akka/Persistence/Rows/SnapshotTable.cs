@@ -7,7 +7,7 @@ namespace TiKvActors.Persistence.Rows;
 internal sealed record LoadedSnapshot(long SequenceNr, long Timestamp, Payload Payload);
 
 /// <summary>Selects snapshots by their sequence numbers and timestamps. Both ends are included.</summary>
-internal sealed record SnapshotRange(long From, long To, long Earliest = 0, long Latest = long.MaxValue);
+internal sealed record SnapshotCriteria(long From, long To, long Earliest = 0, long Latest = long.MaxValue);
 
 /// <summary>
 /// Stores each snapshot of an entity as a row and chunks, which change in one transaction. Thread-safe.
@@ -33,7 +33,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
             async transaction =>
             {
                 var (sequenceNr, timestamp, payload) = snapshot;
-                await DeleteAsync(transaction, id, new SnapshotRange(sequenceNr, sequenceNr), cancellationToken)
+                await DeleteAsync(transaction, id, new SnapshotCriteria(sequenceNr, sequenceNr), cancellationToken)
                     .ConfigureAwait(false);
                 var row = new SnapshotRow
                 {
@@ -55,7 +55,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
     /// <returns>The snapshot with the highest sequence number in the range; null if none.</returns>
     public async Task<LoadedSnapshot?> LoadAsync(
         string id,
-        SnapshotRange range,
+        SnapshotCriteria range,
         SnapshotFence? fence,
         CancellationToken cancellationToken
     )
@@ -84,7 +84,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
     /// <inheritdoc cref="ChangeAsync"/>
     public Task DeleteAsync(
         string id,
-        SnapshotRange range,
+        SnapshotCriteria range,
         SnapshotFence? fence,
         CancellationToken cancellationToken
     ) =>
@@ -100,7 +100,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
     public Task ClaimAsync(string id, SnapshotFence fence, CancellationToken cancellationToken) =>
         transactions.RunAsync(
             transaction => PassFenceAsync(transaction, id, fence, cancellationToken),
-            RowTransactions.Options,
+            PluginTxnOptions.Options,
             cancellationToken
         );
 
@@ -119,7 +119,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
                 if (fence is not null && transaction.PrimaryKey is not null)
                     await PassFenceAsync(transaction, id, fence, cancellationToken).ConfigureAwait(false);
             },
-            RowTransactions.Options,
+            PluginTxnOptions.Options,
             cancellationToken
         );
 
@@ -144,7 +144,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
     private async Task DeleteAsync(
         ITransaction transaction,
         string id,
-        SnapshotRange range,
+        SnapshotCriteria range,
         CancellationToken cancellationToken
     )
     {
@@ -160,7 +160,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
     private IAsyncEnumerable<(long SequenceNr, SnapshotRow Row)> Find(
         IKeyReader reader,
         string id,
-        SnapshotRange range,
+        SnapshotCriteria range,
         CancellationToken cancellationToken
     )
     {

@@ -1,0 +1,23 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Tikvpb;
+using TiKvActors.Storage.Resources;
+
+namespace TiKvActors.Actors.Gateway;
+
+/// <summary>
+/// A request or a batch for the gateway, from a sender in this process that passes the responses on to a client. Their
+/// memory stays reserved until the sender releases it. A batch is answered with <see cref="MemoryTrackedResponses"/>, a
+/// single request with its response.
+/// </summary>
+/// <param name="Memory">The sender's account of the node's <see cref="MemoryQuota"/> for responses.</param>
+internal sealed record MemoryTrackedRequest(IMessage Request, MemoryAccount Memory)
+{
+    /// <summary>
+    /// When the message was made, as a timestamp of <see cref="TimeProvider.System"/>. Requests are timed from here.
+    /// </summary>
+    internal long ArrivedAt { get; } = TimeProvider.System.GetTimestamp();
+}
+
+/// <summary>Responses to the batches of <see cref="MemoryTrackedRequest"/>s.</summary>
+/// <param name="ReservedBytes">The bytes to release from the account when the responses have left the process.</param>
+internal sealed record MemoryTrackedResponses(BatchCommandsResponse Batch, long ReservedBytes);

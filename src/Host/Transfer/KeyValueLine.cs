@@ -1,0 +1,80 @@
+using System.Globalization;
+using TiKvActors.Host.Terminal;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+
+namespace TiKvActors.Host.Transfer;
+
+/// <summary>
+/// A line of the commands <c>import</c> and <c>export</c>: <c>key TAB value</c>, followed by <c>TAB ttl=SECONDS</c> if
+/// the key expires. Key and value are either hexadecimal, or escaped so that they contain no tab or newline.
+/// </summary>
+/// <param name="Ttl">The TTL, which is written rounded up to whole seconds; null if the key never expires.</param>
+internal readonly record struct KeyValueLine(byte[] Key, byte[] Value, TimeSpan? Ttl = null)
+{
+    private const string TtlField = "ttl=";
+
+    /// <exception cref="FormatException">
+    /// No tab, an empty key, a malformed escape or TTL, or one field too many.
+    /// </exception>
+    public static KeyValueLine Parse(ReadOnlySpan<char> line, bool hex = false)
+    {
+        var tab = line.IndexOf('\t');
+        if (tab < 0)
+            throw new FormatException("no tab between key and value");
+        if (tab == 0)
+            throw new FormatException("the key is empty");
+        var key = line[..tab];
+        var value = line[(tab + 1)..];
+        TimeSpan? ttl = null;
+        if (value.IndexOf('\t') is >= 0 and var end)
+        {
+            ttl = ParseTtl(value[(end + 1)..]);
+            value = value[..end];
+        }
+
+        return hex
+            ? new KeyValueLine(Convert.FromHexString(key), Convert.FromHexString(value), ttl)
+            : new KeyValueLine(KeyText.Parse(key), KeyText.Parse(value), ttl);
+    }
+
+    /// <summary>Parses and checks a line of a file.</summary>
+    /// <exception cref="CommandException">The line cannot be stored. The message has its number.</exception>
+    public static KeyValueLine Read(string text, long number, bool hex, bool allowsTtl)
+    {
+        try
+        {
+            var line = Parse(text, hex);
+            if (RequestLimits.CheckEntry(line.Key, line.Value.Length) is { } invalid)
+                throw new FormatException(invalid);
+            if (line.Ttl is not null && !allowsTtl)
+                throw new FormatException("transactional keys have no time to live");
+            return line;
+        }
+        catch (FormatException e)
+        {
+            throw new CommandException(ExitCode.Failed, $"line {number}: {e.Message}");
+        }
+    }
+
+    public string Format(bool hex = false)
+    {
+        var ttl = Ttl is { } time
+            ? string.Create(CultureInfo.InvariantCulture, $"\t{TtlField}{Math.Ceiling(time.TotalSeconds)}")
+            : "";
+        return hex
+            ? $"{Convert.ToHexStringLower(Key)}\t{Convert.ToHexStringLower(Value)}{ttl}"
+            : $"{KeyText.Escape(Key)}\t{KeyText.Escape(Value)}{ttl}";
+    }
+
+    private static TimeSpan ParseTtl(ReadOnlySpan<char> field)
+    {
+        if (!field.StartsWith(TtlField) || field.Contains('\t'))
+            throw new FormatException("more than one tab; write a tab inside a key or value as \\x09");
+        if (!long.TryParse(field[TtlField.Length..], NumberStyles.None, CultureInfo.InvariantCulture, out var seconds))
+            throw new FormatException($"{field}: a time to live must be ttl= and a whole number of seconds");
+        return RequestLimits.CheckTtl(seconds) is { } error
+            ? throw new FormatException(error)
+            : TimeSpan.FromSeconds(seconds);
+    }
+}

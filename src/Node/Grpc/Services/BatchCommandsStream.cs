@@ -1,0 +1,179 @@
+using System.Collections.Concurrent;
+using System.Threading.Channels;
+using Akka.Actor;
+using Grpc.Core;
+using TiKvActors.Actors.Gateway;
+using TiKvActors.Protocol.Tikvpb;
+using TiKvActors.Storage.Resources;
+
+namespace TiKvActors.Node.Grpc.Services;
+
+/// <summary>
+/// One stream of <c>BatchCommands</c>, with the actor to which the gateway sends its responses. One thread submits
+/// requests, and one takes responses. The actor lives until all submitted requests are answered, even if the client has
+/// left. It also stops when the gateway stops, because the remaining requests will never be answered.
+/// </summary>
+internal sealed class BatchCommandsStream
+{
+    /// <summary>
+    /// The limit of requests that are unanswered, or whose responses the client has not taken. A client that sends more
+    /// has to wait.
+    /// </summary>
+    private const int MaxOpen = 4096;
+
+    private const string Stopped = "the store has stopped or is restarting";
+
+    private readonly Channel<(MemoryTrackedResponses Responses, int Bytes)> _responses = Channel.CreateUnbounded<(
+        MemoryTrackedResponses,
+        int
+    )>(new UnboundedChannelOptions { SingleReader = true, SingleWriter = true });
+    private readonly SemaphoreSlim _room = new(0);
+    private readonly ResponseBacklog _backlog = new();
+    private readonly ConcurrentDictionary<ulong, IDisposable> _turns = new();
+    private readonly MemoryAccount _memory;
+    private readonly IActorRef _kv;
+    private readonly IActorRef _actor;
+    private int _open;
+    private int _unanswered;
+
+    /// <param name="memory">
+    /// The account of the responses. The caller disposes it, which releases those that were never taken.
+    /// </param>
+    /// <exception cref="RpcException">UNAVAILABLE: the actor system is stopping.</exception>
+    public BatchCommandsStream(ActorSystem system, IActorRef kv, MemoryAccount memory)
+    {
+        _kv = kv;
+        _memory = memory;
+        try
+        {
+            _actor = system.ActorOf(Props.Create(() => new Actor(this)));
+        }
+        catch (InvalidOperationException)
+        {
+            // This is how Akka refuses new actors once the system has started to stop. It can't be asked beforehand.
+            throw RpcErrors.Unavailable(Stopped);
+        }
+    }
+
+    /// <summary>
+    /// Releases a slot of <see cref="LargeMessageLimiter"/> when the batch's largest request is answered. Call it
+    /// before the batch is submitted.
+    /// </summary>
+    public void EndWhenAnswered(BatchCommandsRequest batch, IDisposable turn)
+    {
+        var requests = batch
+            .RequestIds.Zip(batch.Requests, (id, request) => (Id: id, Bytes: request.CalculateSize()))
+            .ToList();
+        if (requests.Count == 0)
+            turn.Dispose();
+        else
+            _turns[requests.MaxBy(request => request.Bytes).Id] = turn;
+    }
+
+    /// <param name="refusals">The responses to further requests, which don't go to the gateway.</param>
+    public async Task SubmitAsync(
+        BatchCommandsRequest batch,
+        CancellationToken cancellation,
+        BatchCommandsResponse? refusals = null
+    )
+    {
+        while (!HasRoom)
+            await _room.WaitAsync(cancellation);
+        var count = batch.RequestIds.Count + (refusals?.RequestIds.Count ?? 0);
+        Interlocked.Add(ref _open, count);
+        Interlocked.Add(ref _unanswered, count);
+        if (refusals is not null)
+            _actor.Tell(new MemoryTrackedResponses(refusals, ReservedBytes: 0));
+        if (batch.RequestIds.Count > 0)
+            _kv.Tell(new MemoryTrackedRequest(batch, _memory), _actor);
+    }
+
+    /// <summary>
+    /// Tells the stream that no more requests follow. Responses that arrive after the client has stopped taking them
+    /// are dropped.
+    /// </summary>
+    public void End() => _actor.Tell(Ended.Instance);
+
+    /// <summary>
+    /// Sends the responses sequentially. Completes when the stream has ended and all requests are answered.
+    /// </summary>
+    /// <exception cref="RpcException">
+    /// UNAVAILABLE: the gateway has stopped. Clients then open another stream.
+    /// </exception>
+    public async Task TakeAllAsync(Func<BatchCommandsResponse, Task> send, CancellationToken cancellation)
+    {
+        await foreach (var ((batch, reserved), bytes) in _responses.Reader.ReadAllAsync(cancellation))
+        {
+            await send(batch);
+            _memory.Release(reserved);
+            _backlog.Remove(bytes);
+            Interlocked.Add(ref _open, -batch.RequestIds.Count);
+            if (HasRoom && _room.CurrentCount == 0)
+                _room.Release();
+        }
+    }
+
+    /// <summary>Whether one more batch may be submitted.</summary>
+    internal bool HasRoom => Volatile.Read(ref _open) < MaxOpen && !_backlog.IsLarge;
+
+    /// <summary>Whether all submitted requests are answered, even if the client has not taken the responses.</summary>
+    internal bool IsAnswered => Volatile.Read(ref _unanswered) == 0;
+
+    private void Enqueue(MemoryTrackedResponses responses)
+    {
+        foreach (var id in responses.Batch.RequestIds)
+        {
+            _turns.TryRemove(id, out var turn);
+            turn?.Dispose();
+        }
+        var bytes = _backlog.Add(responses.Batch, out var areReadsRefused);
+        if (areReadsRefused)
+        {
+            _memory.Release(responses.ReservedBytes);
+            responses = responses with { ReservedBytes = 0 };
+        }
+
+        _responses.Writer.TryWrite((responses, bytes));
+        Interlocked.Add(ref _unanswered, -responses.Batch.RequestIds.Count);
+    }
+
+    private sealed class Ended
+    {
+        public static readonly Ended Instance = new();
+    }
+
+    private sealed class Actor(BatchCommandsStream stream) : UntypedActor
+    {
+        private bool _isEnded;
+
+        private bool IsDone => _isEnded && stream.IsAnswered;
+
+        protected override void PreStart() => Context.Watch(stream._kv);
+
+        protected override void OnReceive(object message)
+        {
+            switch (message)
+            {
+                case MemoryTrackedResponses responses:
+                    stream.Enqueue(responses);
+                    break;
+                case Ended:
+                    _isEnded = true;
+                    break;
+                case Terminated:
+                    Context.Stop(Self);
+                    return;
+                default:
+                    Unhandled(message);
+                    return;
+            }
+
+            if (IsDone)
+                Context.Stop(Self);
+        }
+
+        /// <summary>Completes the responses. This also runs when the actor system stops.</summary>
+        protected override void PostStop() =>
+            stream._responses.Writer.TryComplete(IsDone ? null : RpcErrors.Unavailable(Stopped));
+    }
+}

@@ -1,0 +1,111 @@
+using TiKvActors.Placement.Operators;
+using TiKvActors.Placement.Tables;
+
+namespace TiKvActors.Placement.Schedulers;
+
+/// <summary>
+/// Moves hot regions away from the store with the highest load. Reads cost the store that leads, so the leader moves;
+/// writes cost every store with a peer, so a peer moves. Compare PD's pkg/schedule/schedulers/hot_region.go.
+/// </summary>
+internal sealed class HotRegionScheduler(bool areReads) : IScheduler
+{
+    public const string Reads = "hot-read";
+    public const string Writes = "hot-write";
+
+    /// <summary>Stores whose loads differ by less than this fraction of the higher one are balanced.</summary>
+    private const double Tolerance = 0.2;
+
+    public ScheduleLimitKind Limit => ScheduleLimitKind.Hot;
+
+    private string Kind => areReads ? Reads : Writes;
+
+    public SchedulerProposal Next(ClusterView view, Random random)
+    {
+        // The leaders of a store with grant-leader would come back immediately.
+        var stores = view
+            .UpStores.Where(id => !areReads || !view.Rules.Granted.Contains(id))
+            .OrderByDescending(id => LoadOf(view, id))
+            .ToList();
+        if (stores.Count < 2)
+            return SchedulerProposal.Nothing("fewer than two stores are up");
+        // The effect of a move shows only in later heartbeats.
+        if (view.Operators.Running.Any(o => o.Goal.Kind == Kind))
+            return SchedulerProposal.Nothing("a busy region is moving");
+        if (!view.Regions.Busy.Any())
+            return SchedulerProposal.Nothing("no region is busy");
+        var source = stores[0];
+        foreach (
+            var (info, load) in view
+                .Regions.Busy.Select(r => (Info: r, Load: areReads ? r.ReadLoad : r.WriteLoad))
+                .Where(r => r.Load >= RegionTable.SmallestLoad && IsOn(r.Info, source))
+                .OrderByDescending(r => r.Load)
+        )
+        {
+            var isMovable = areReads ? view.IsLeaderMovable(info) : view.IsMovable(info);
+            if (!isMovable || TargetOf(view, info, source, stores) is not { } target)
+                continue;
+            // After the move, the new store must not have more load than the old one had.
+            var difference = LoadOf(view, source) - LoadOf(view, target);
+            if (difference < Tolerance * LoadOf(view, source) || load > difference * (1 - Tolerance))
+                continue;
+            var reason =
+                $"store {source} has {LoadOf(view, source) / 1024:0} KiB/s of {(areReads ? "reads" : "writes")}, "
+                + $"and store {target} has {LoadOf(view, target) / 1024:0}";
+            var goal = areReads
+                ? this.TransferGoal(Kind, info, target, reason)
+                : this.MoveGoal(Kind, info, source, target, reason);
+            return new SchedulerProposal(goal, reason);
+        }
+
+        return SchedulerProposal.Nothing(
+            $"store {source} has the highest load, "
+                + "but none of its busy regions can move to a store where the load would be lower"
+        );
+    }
+
+    /// <summary>
+    /// Returns why other schedulers should leave a hot region on its store; empty if they can move it. If the new store
+    /// became busier than the old one, the region would soon return.
+    /// </summary>
+    /// <param name="areReads">Whether the leader would move, which serves the reads. Otherwise a peer would.</param>
+    public static string CheckTargetLoad(
+        ClusterView view,
+        TrackedRegion info,
+        ulong source,
+        ulong target,
+        bool areReads
+    )
+    {
+        var load = areReads ? info.ReadLoad : info.WriteLoad;
+        var mustLeave = (areReads ? view.LeaderScore(source) : view.RegionScore(source)) >= ClusterView.HighestScore;
+        return
+            !mustLeave
+            && load >= RegionTable.SmallestLoad
+            && LoadOf(view, target, areReads) + load > LoadOf(view, source, areReads)
+            ? $"the region has many {(areReads ? "reads" : "writes")}, "
+                + $"and the store would be busier than store {source}"
+            : "";
+    }
+
+    /// <summary>
+    /// Returns a store's load. By its current writes, a store that is being filled would get so many hot regions that
+    /// some would have to return.
+    /// </summary>
+    private static double LoadOf(ClusterView view, ulong storeId, bool areReads) =>
+        areReads ? view.Regions.On(storeId).Reads : view.ExpectedWrites(storeId);
+
+    private double LoadOf(ClusterView view, ulong storeId) => LoadOf(view, storeId, areReads);
+
+    private bool IsOn(TrackedRegion info, ulong storeId) =>
+        areReads ? info.Leader?.StoreId == storeId : info.Region.HasPeerOn(storeId);
+
+    private ulong? TargetOf(ClusterView view, TrackedRegion info, ulong source, List<ulong> stores) =>
+        stores
+            .Where(id =>
+                id != source
+                && (areReads ? view.CheckCanLead(id, info) : BalanceRegion.CheckCanMove(view, info, source, id)).Length
+                    == 0
+            )
+            .Select(id => (ulong?)id)
+            .MinBy(id => LoadOf(view, id!.Value));
+}

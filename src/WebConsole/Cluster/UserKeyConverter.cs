@@ -1,0 +1,122 @@
+using System.Buffers.Binary;
+using System.Globalization;
+using Google.Protobuf;
+using TiKvActors.Client.Admin;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.WebConsole.Web;
+
+namespace TiKvActors.WebConsole.Cluster;
+
+/// <summary>A key as an application knows it.</summary>
+/// <param name="Keyspace">
+/// The name of its keyspace; null if the cluster has none, or if the key lies between keyspaces.
+/// </param>
+internal sealed record UserKey(string? Keyspace, KeyKind Kind, byte[] Key)
+{
+    /// <summary>The keyspace and kind, such as "shop · raw"; empty without a keyspace.</summary>
+    public string Place => Keyspace is null ? "" : $"{Keyspace} · {(Kind == KeyKind.Raw ? "raw" : "txn")}";
+
+    public string Url => Query.Url("key", ("keyspace", Keyspace), ("kind", Kind), ("key", Key));
+}
+
+/// <summary>
+/// Converts between the keys of applications and those of requests and regions (see <see cref="KeySpace"/>). Immutable.
+/// </summary>
+/// <param name="kind">The only kind of keys in a cluster without keyspaces.</param>
+internal sealed class UserKeyConverter(APIVersion mode, KeyKind kind, IReadOnlyList<KeyspaceInfo> keyspaces)
+{
+    /// <summary>Shows keys as they are stored, as long as PD has not said what the cluster is like.</summary>
+    public static UserKeyConverter Unknown { get; } = new(APIVersion.V1, KeyKind.Unknown, []);
+
+    public IReadOnlyList<KeyspaceInfo> Keyspaces => keyspaces;
+
+    public bool HasKeyspaces => mode == APIVersion.V2;
+
+    /// <summary>The kinds of keys that the cluster can have.</summary>
+    public IReadOnlyList<KeyKind> Kinds =>
+        mode switch
+        {
+            APIVersion.V1Ttl => [KeyKind.Raw],
+            APIVersion.V1 when kind != KeyKind.Unknown => [kind],
+            _ => [KeyKind.Raw, KeyKind.Transactional],
+        };
+
+    /// <summary>Completes and checks what a user has chosen.</summary>
+    /// <param name="keyspace">A name or an id; null for the default.</param>
+    /// <exception cref="HttpErrorException">The cluster has no such keyspace or keys.</exception>
+    public UserKey Choose(string? keyspace, KeyKind? chosen, byte[] key)
+    {
+        if (chosen is { } given && !Kinds.Contains(given))
+            throw new HttpErrorException($"This cluster has no {Format.Words(given)} keys.");
+        if ((keyspace ?? (HasKeyspaces ? "DEFAULT" : null)) is not { } name)
+            return new UserKey(null, chosen ?? Kinds[0], key);
+        var found = keyspaces.FirstOrDefault(k => k.Name == name) ?? keyspaces.FirstOrDefault(k => $"{k.Id}" == name);
+        return new UserKey(
+            found?.Name ?? throw HttpErrorException.NotFound($"There is no keyspace {name}."),
+            chosen ?? Kinds[0],
+            key
+        );
+    }
+
+    /// <param name="key">A key that <see cref="Choose"/> has returned.</param>
+    public ByteString ToRegionKey(UserKey key)
+    {
+        var id = new KeyspaceId(keyspaces.FirstOrDefault(k => k.Name == key.Keyspace)?.Id ?? 0);
+        KeySpace keys = key.Kind == KeyKind.Raw ? new RawKeySpace(mode, id) : new TxnKeySpace(mode, id);
+        return keys.ToRegionKey(keys.ToRequestKey(key.Key));
+    }
+
+    public UserKey OfRequestKey(ReadOnlySpan<byte> key)
+    {
+        if (!HasKeyspaces || KeyspaceKeys.IdOf(key) is not { } id)
+            return new UserKey(null, Kinds[0], key.ToArray());
+        return new UserKey(
+            keyspaces.FirstOrDefault(k => k.Id == id.Value)?.Name ?? id.ToString(),
+            KeyspaceKeys.IsRaw(key) ? KeyKind.Raw : KeyKind.Transactional,
+            key[KeyspaceKeys.PrefixBytes..].ToArray()
+        );
+    }
+
+    public UserKey OfRegionKey(ByteString key) =>
+        (HasKeyspaces || kind == KeyKind.Transactional) && Memcomparable.TryDecode(key.Span, out var decoded, out _)
+            ? OfRequestKey(decoded)
+            : OfRequestKey(key.Span);
+
+    /// <summary>Describes a range of region keys.</summary>
+    /// <returns>
+    /// The place of the range, and its bounds. The place is empty if the range is not inside one keyspace.
+    /// </returns>
+    public (string Place, string Start, string End) Describe(ByteString start, ByteString end)
+    {
+        var first = OfRegionKey(start);
+        var after = OfRegionKey(end);
+        if (first.Keyspace is not null && (after.Place == first.Place || IsEndOfKeyspace(start, end, after)))
+            return (first.Place, Bound(first, "(first)"), Bound(after, "(last)"));
+        return ("", start.IsEmpty ? "(first)" : Label(start), end.IsEmpty ? "(last)" : Label(end));
+
+        static string Bound(UserKey key, string unbounded) =>
+            key.Key.Length == 0 ? unbounded : Format.Preview(key.Key, 48);
+    }
+
+    /// <summary>Describes a region key, with its place.</summary>
+    public string Label(ByteString regionKey)
+    {
+        var key = OfRegionKey(regionKey);
+        if (key.Keyspace is null || key.Key.Length > 0)
+            return Format.Preview(key.Key, 48) + (key.Keyspace is null ? "" : $" ({key.Place})");
+        // The last keyspace ends where the next one would begin.
+        var before =
+            uint.TryParse(key.Keyspace, CultureInfo.InvariantCulture, out var id)
+            && keyspaces.All(k => k.Name != key.Keyspace)
+                ? keyspaces.FirstOrDefault(k => k.Id + 1 == id)
+                : null;
+        return before is null ? $"start of {key.Place}" : $"end of {(key with { Keyspace = before.Name }).Place}";
+    }
+
+    // The first bytes of a region key are those of its request key.
+    private static bool IsEndOfKeyspace(ByteString start, ByteString end, UserKey after) =>
+        after is { Keyspace: not null, Key: [] }
+        && BinaryPrimitives.ReadUInt32BigEndian(end.Span) == BinaryPrimitives.ReadUInt32BigEndian(start.Span) + 1;
+}

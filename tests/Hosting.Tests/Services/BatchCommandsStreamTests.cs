@@ -1,0 +1,137 @@
+using Akka.Actor;
+using Google.Protobuf;
+using Grpc.Core;
+using TiKvActors.Actors.Gateway;
+using TiKvActors.Node.Grpc.Services;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Tikvpb;
+using TiKvActors.Storage.Resources;
+
+namespace TiKvActors.Hosting.Tests.Services;
+
+/// <summary>
+/// Tests how many responses a <c>BatchCommands</c> stream buffers for a client that doesn't read them, and how the
+/// stream ends when its store stops.
+/// </summary>
+public sealed class BatchCommandsStreamTests : IAsyncLifetime
+{
+    private const int ValueBytes = 1 << 20;
+
+    private readonly ActorSystem _system = ActorSystem.Create("streams");
+    private readonly MemoryQuota _memory = new(long.MaxValue);
+
+    public Task InitializeAsync() => Task.CompletedTask;
+
+    public Task DisposeAsync() => _system.Terminate();
+
+    [Fact]
+    public async Task Unread_responses_are_bounded_in_bytes_and_none_is_lost()
+    {
+        const int Gets = 300;
+        var stream = new BatchCommandsStream(
+            _system,
+            _system.ActorOf(Props.Create(() => new Store())),
+            new MemoryAccount(_memory)
+        );
+        await stream.SubmitAsync(Batch(0, Gets, new RawGetRequest()), CancellationToken.None);
+        await stream.SubmitAsync(Batch(Gets, Gets, new RawPutRequest()), CancellationToken.None);
+        await Eventually.TrueAsync(() => stream.IsAnswered, "everything is answered");
+        await Eventually.TrueAsync(() => !stream.HasRoom, "answers do not hold up requests");
+        var more = stream.SubmitAsync(Batch(2 * Gets, 1, new RawPutRequest()), CancellationToken.None);
+        Assert.False(more.IsCompleted);
+        Assert.InRange(_memory.Bytes, ResponseBacklog.MaxBytes - (2 * ValueBytes), ResponseBacklog.MaxBytes);
+
+        var taken = new Dictionary<ulong, BatchCommandsResponse.Types.Response>();
+        var bytes = 0L;
+        var taking = stream.TakeAllAsync(
+            batch =>
+            {
+                taken.Add(batch.RequestIds[0], batch.Responses[0]);
+                bytes += batch.CalculateSize();
+                return Task.CompletedTask;
+            },
+            CancellationToken.None
+        );
+        await more;
+        stream.End();
+        await taking;
+        Assert.Equal(0, _memory.Bytes);
+        Assert.Equal(Enumerable.Range(0, (2 * Gets) + 1).Select(i => (ulong)i), taken.Keys.Order());
+        Assert.InRange(bytes, ResponseBacklog.MaxBytes - (2 * ValueBytes), ResponseBacklog.MaxBytes + ValueBytes);
+        Assert.All(taken.Values.Where(r => r.RawGet is { Value.IsEmpty: true }), r =>
+            Assert.NotNull(r.RawGet.RegionError.ServerIsBusy)
+        );
+        Assert.All(taken.Values.Where(r => r.RawPut is not null), r => Assert.Null(r.RawPut.RegionError));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Stream_ends_when_its_store_stops(bool withItsSystem)
+    {
+        var store = _system.ActorOf(Props.Create(() => new Store()));
+        var stream = new BatchCommandsStream(_system, store, new MemoryAccount(_memory));
+        var taken = new TaskCompletionSource();
+        var taking = stream.TakeAllAsync(
+            _ =>
+            {
+                taken.SetResult();
+                return Task.CompletedTask;
+            },
+            CancellationToken.None
+        );
+        await stream.SubmitAsync(Batch(0, 1, new RawPutRequest()), CancellationToken.None);
+        await taken.Task;
+        if (withItsSystem)
+            await _system.Terminate();
+        else
+            _system.Stop(store);
+        var end = await Assert.ThrowsAsync<RpcException>(() => taking.WaitAsync(TimeSpan.FromSeconds(60)));
+        Assert.Equal(StatusCode.Unavailable, end.StatusCode);
+    }
+
+    [Fact]
+    public async Task Stream_that_opens_after_its_actor_system_has_stopped_is_unavailable()
+    {
+        var store = _system.ActorOf(Props.Create(() => new Store()));
+        await _system.Terminate();
+        var refusal = Assert.Throws<RpcException>(() =>
+            new BatchCommandsStream(_system, store, new MemoryAccount(_memory))
+        );
+        Assert.Equal(StatusCode.Unavailable, refusal.StatusCode);
+    }
+
+    private static BatchCommandsRequest Batch(int first, int count, IMessage request) =>
+        new()
+        {
+            RequestIds = { Enumerable.Range(first, count).Select(i => (ulong)i) },
+            Requests = { Enumerable.Repeat(BatchCommandsCases.ToRequest(request), count) },
+        };
+
+    /// <summary>A store that answers reads with large values, and sends a separate response to each request.</summary>
+    private sealed class Store : UntypedActor
+    {
+        protected override void OnReceive(object message)
+        {
+            var (request, memory) = (MemoryTrackedRequest)message;
+            var batch = (BatchCommandsRequest)request;
+            for (var i = 0; i < batch.RequestIds.Count; i++)
+            {
+                IMessage response = batch.Requests[i].RawGet is null
+                    ? new RawPutResponse()
+                    : new RawGetResponse { Value = UnsafeByteOperations.UnsafeWrap(new byte[ValueBytes]) };
+                var reply = new BatchCommandsResponse
+                {
+                    RequestIds = { batch.RequestIds[i] },
+                    Responses = { BatchCommandsCases.ToResponse(response) },
+                };
+                Sender.Tell(
+                    new MemoryTrackedResponses(
+                        reply,
+                        response is RawGetResponse && memory.TryTake(ValueBytes) ? ValueBytes : 0
+                    )
+                );
+            }
+        }
+    }
+}
