@@ -32,13 +32,13 @@ public sealed class RangeDeletionTests
     public void Command_waits_until_the_deletion_of_its_key_is_applied()
     {
         _cluster.Submit(_leader, new TestRangeDeletion(_leader, "a", "m"));
-        _leader.HoldApply = true;
+        _cluster.HoldJournal(_leader.StoreId);
         Issue(1000);
         var command = new TestCommand(_leader, "k");
         _cluster.Submit(_leader, command);
         Assert.False(command.HasRead);
 
-        _leader.HoldApply = false;
+        _cluster.ReleaseJournal(_leader.StoreId);
         _cluster.Tick();
         Assert.True(command.HasRead);
     }
