@@ -71,15 +71,20 @@ internal sealed class MaxReplicasSetting(ClusterInfo cluster, StoreTable stores,
     }
 
     /// <summary>Returns the replica count that the live stores allow.</summary>
-    internal int ReachableAt(TimeSpan now)
+    internal int ReachableAt(TimeSpan now) => Reachable(Wanted, now);
+
+    private int Reachable(uint wanted, TimeSpan now)
     {
         var up = stores.All.Count(s => stores.IsUp(s.Id, now));
-        return up >= Wanted ? (int)Wanted : up - (1 - up % 2);
+        return up >= wanted ? (int)wanted : up - (1 - up % 2);
     }
 
-    /// <summary>Restores the configured replica count.</summary>
-    internal void Reset(PdCall call) =>
-        call.Events.Add(new ReplicasChanged { Replicas = Math.Min(Current, Initial), IsAutomatic = true });
+    /// <summary>Restores the configured replica count, or as much of it as the live stores allow.</summary>
+    internal void Reset(PdCall call)
+    {
+        var replicas = Math.Max(Math.Min(Current, Initial), Reachable(Initial, call.Now));
+        call.Events.Add(new ReplicasChanged { Replicas = (uint)replicas, IsAutomatic = true });
+    }
 
     internal void GetClusterConfig(GetClusterConfigRequest request, PdCall<GetClusterConfigResponse> call) =>
         call.Response.Cluster = new Cluster { Id = cluster.Id, MaxPeerCount = Current };

@@ -464,6 +464,16 @@ public sealed class AdministrationTests
     }
 
     [Fact]
+    public void Reset_of_max_replicas_takes_effect_before_PD_responds()
+    {
+        Change(0, "max-replicas", "2");
+
+        Change(0, "max-replicas", "");
+
+        Assert.Equal(3u, Ask<GetStoreStatusResponse>(new GetStoreStatusRequest()).Replication.Replicas);
+    }
+
+    [Fact]
     public void Clients_see_the_labels_that_an_administrator_has_set()
     {
         Change(2, "label.zone", "b");
