@@ -276,7 +276,7 @@ internal sealed partial record TikvSettings
             Raft = new RaftConfig
             {
                 Id = 0,
-                ElectionTimeoutTicks = raft.Count("election-timeout-ticks"),
+                ElectionTimeoutTicks = raft.Count("election-timeout-ticks", min: 3),
                 TickInterval = tick,
                 MaxDeferredBytes = raft.Size32("max-deferred-size", min: 0),
                 MaxCachedLogBytes = internals.Size32("raft.cached-log-size"),

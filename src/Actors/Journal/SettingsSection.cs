@@ -26,7 +26,8 @@ internal sealed class SettingsSection(Config root, string path)
 
     public int WholeNumber(string key) => Read(key, "a whole number", () => _config.GetInt(key));
 
-    public int Count(string key) => WholeNumber(key) > 0 ? WholeNumber(key) : throw Invalid(key, "positive");
+    public int Count(string key, int min = 1) =>
+        WholeNumber(key) >= min ? WholeNumber(key) : throw Invalid(key, min == 1 ? "positive" : $"at least {min}");
 
     /// <summary>
     /// Reads a count for which <c>auto</c> means one per given number of cores, but at least a minimum.

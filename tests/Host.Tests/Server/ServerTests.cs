@@ -410,6 +410,7 @@ public class ServerTests(ITestOutputHelper print)
         "tikv.pd.api=v2"
     )]
     [InlineData("tikv.grpc.keep-alive-time is not a setting", "--set", "tikv.grpc.keep-alive-time=5s")]
+    [InlineData("must be at least 3", "--set", "tikv.raft.election-timeout-ticks=2")]
     [InlineData("tikv.grpc.max-receiving-size = 0 is not allowed", "--set", "tikv.grpc.max-receiving-size=0")]
     [InlineData(
         "the client ports (tikv.grpc) would be open without TLS to every machine that can reach 0.0.0.0",
