@@ -71,7 +71,7 @@ internal sealed class LogBackupTable(ClusterInfo cluster, KeyspaceTable keyspace
         else if (_logBackups.TryGetValue(spec.Name, out var existing) && !existing.Spec.Equals(spec))
             call.Fail(
                 ErrorType.DuplicatedEntry,
-                $"log backup task {spec.Name} already exists with other options: remove it, or choose another name"
+                $"log backup task {spec.Name} already exists with other options: stop it, or choose another name"
             );
         else if (existing is null && _logBackups.Count >= MaxTasks)
             call.FailInvalid($"a cluster can have at most {MaxTasks} log backup tasks");

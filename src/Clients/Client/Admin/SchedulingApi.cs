@@ -32,7 +32,7 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
         CancellationToken cancellationToken = default
     ) =>
         AddOperatorAsync(
-            $"transfer of region {regionId} to store {storeId}",
+            $"leader transfer of region {regionId} to store {storeId}",
             new AddOperatorRequest { RegionId = regionId, LeaderStoreId = storeId },
             cancellationToken
         );

@@ -20,13 +20,14 @@ internal static class OperatorCommand
             Cancel(common),
         };
 
-    public static void PrintStarted(Output output, Operator begun)
+    public static void PrintStarted(Output output, Operator started)
     {
         if (output.Json)
-            Json(output, begun);
+            Json(output, started);
         else
             output.Message(
-                $"begun: {Goal(begun)}; 'tkv ctl operator list --region {begun.RegionId}' shows the progress"
+                $"started an operator (target: {Goal(started)}); "
+                    + $"'tkv ctl operator list --region {started.RegionId}' shows the progress"
             );
     }
 
