@@ -47,7 +47,7 @@ internal sealed class BackupRunner : UntypedActor
             case LocationChecked report:
                 End(report);
                 break;
-            case StartLogBackup order:
+            case RunLogBackup order:
                 Start(order.LogBackupTask);
                 break;
             case StopLogBackup order:

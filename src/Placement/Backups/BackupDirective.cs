@@ -44,7 +44,7 @@ internal sealed record LocationChecked(string Location, IReadOnlyList<string> Fo
 /// <summary>
 /// Asks to run a log backup task from its checkpoint. The node reports <see cref="LogBackupEnded"/> in any case.
 /// </summary>
-internal sealed record StartLogBackup(LogBackupRecord LogBackupTask) : BackupDirective;
+internal sealed record RunLogBackup(LogBackupRecord LogBackupTask) : BackupDirective;
 
 internal sealed record StopLogBackup(string Name) : BackupDirective;
 

@@ -111,7 +111,7 @@ internal sealed class LogBackupTable(ClusterInfo cluster, KeyspaceTable keyspace
         foreach (var (name, task) in _logBackups)
         {
             if (!task.IsPaused && wall >= _retryAt.GetValueOrDefault(name) && _running.TryAdd(name, task.CreatedAt))
-                orders.Add(new StartLogBackup(task));
+                orders.Add(new RunLogBackup(task));
         }
 
         return orders;

@@ -46,8 +46,8 @@ internal sealed class IncomingSnapshot(Replica replica, RaftNode raft, PeerReque
         }
         else if (message.Message.Term == (_nextPull ?? _pulling).Message.Term && !ReferenceEquals(message, _pulling))
         {
-            // The sender has renewed an offer that expired in the store's queue. If the earlier pull fails when it
-            // runs, this one follows immediately.
+            // The sender has announced a new snapshot, because the first expired while our pull was queued. That pull
+            // may fail, so keep this announcement to try next.
             _nextPull = message;
         }
     }

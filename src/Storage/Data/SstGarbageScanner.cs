@@ -125,7 +125,7 @@ internal sealed class SstGarbageScanner(DataEngine engine, ExpiryFilter filter)
             Compact(family, Keys.Data(family, start.Span), Keys.DataRangeEnd(family, end.Span), mustStop)
         );
 
-    /// <summary>Compacts everything else: the states of the regions, and the meta group's rows.</summary>
+    /// <summary>Compacts the store's local keys: the states of the regions, and the meta group's rows.</summary>
     /// <inheritdoc cref="EngineFiles.Compact"/>
     public bool CompactLocal(Func<bool> mustStop) =>
         ((ColumnFamily[])[ColumnFamily.Raft, ColumnFamily.Default]).All(family =>

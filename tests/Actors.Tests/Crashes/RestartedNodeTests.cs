@@ -70,7 +70,7 @@ public sealed class RestartedNodeTests
                     }
                     """
                 )
-                .WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference))
+                .WithFallback(ConfigurationFactory.ParseString(RemotingDefaults.Reference))
         );
         system.ActorOf(Props.Create(() => new Caller(port, ports, heard)), "caller");
         return system;

@@ -21,7 +21,7 @@ public sealed class MutatedBytesTests : IAsyncLifetime
 
     private readonly ActorSystem _system = ActorSystem.Create(
         "mutations",
-        ConfigurationFactory.ParseString(ProtocolHocon.Reference)
+        ConfigurationFactory.ParseString(RemotingDefaults.Reference)
     );
 
     public Task InitializeAsync() => Task.CompletedTask;

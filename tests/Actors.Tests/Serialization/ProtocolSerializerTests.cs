@@ -13,7 +13,7 @@ public sealed class ProtocolSerializerTests : IAsyncLifetime
 {
     private readonly ActorSystem _system = ActorSystem.Create(
         "serialization",
-        ConfigurationFactory.ParseString(ProtocolHocon.Reference)
+        ConfigurationFactory.ParseString(RemotingDefaults.Reference)
     );
 
     public Task InitializeAsync() => Task.CompletedTask;

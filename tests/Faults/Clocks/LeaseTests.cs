@@ -164,7 +164,7 @@ public class LeaseTests(ITestOutputHelper print)
                                     }
                                     """
                                 )
-                                .WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference))
+                                .WithFallback(ConfigurationFactory.ParseString(RemotingDefaults.Reference))
                         )
                     ),
             ];

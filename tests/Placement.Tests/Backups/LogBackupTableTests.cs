@@ -19,7 +19,7 @@ public sealed class LogBackupTableTests
     public LogBackupTableTests()
     {
         Assert.Null(Create(_spec));
-        Assert.IsType<StartLogBackup>(Assert.Single(Orders()));
+        Assert.IsType<RunLogBackup>(Assert.Single(Orders()));
     }
 
     private LogBackupStatus Status => Assert.Single(List().LogBackups);
@@ -37,7 +37,7 @@ public sealed class LogBackupTableTests
 
         Assert.Equal(
             checkpoint,
-            Assert.IsType<StartLogBackup>(Assert.Single(Orders())).LogBackupTask.Progress.Checkpoint
+            Assert.IsType<RunLogBackup>(Assert.Single(Orders())).LogBackupTask.Progress.Checkpoint
         );
         Assert.Equal(60_000, Status.LagMillis);
     }
@@ -54,7 +54,7 @@ public sealed class LogBackupTableTests
         Assert.Empty(Orders());
         _pd.Time += TimeSpan.FromMinutes(2);
         Assert.Empty(Barriers);
-        Assert.IsType<StartLogBackup>(Assert.Single(Orders()));
+        Assert.IsType<RunLogBackup>(Assert.Single(Orders()));
     }
 
     [Fact]
@@ -69,7 +69,7 @@ public sealed class LogBackupTableTests
         Assert.Empty(Barriers);
         Assert.IsType<StopLogBackup>(Assert.Single(Orders()));
         _pd.Process<ResponseHeader>(new LogBackupEnded("log", null));
-        Assert.Equal(0ul, Assert.IsType<StartLogBackup>(Assert.Single(Orders())).LogBackupTask.Progress.Checkpoint);
+        Assert.Equal(0ul, Assert.IsType<RunLogBackup>(Assert.Single(Orders())).LogBackupTask.Progress.Checkpoint);
     }
 
     [Theory]

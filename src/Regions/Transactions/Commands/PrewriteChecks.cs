@@ -240,7 +240,7 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     /// <param name="newestTs">
     /// The commit timestamp of the key's newest record; 0 if it isn't known to be above the transaction's start. If it
     /// is above, as it can be on a key that a pessimistic transaction has not locked, the transaction has to commit
-    /// above it: a hint in that record may lead readers past everything below.
+    /// above it: that record's <see cref="LastChange"/> could make readers skip a commit below it.
     /// </param>
     private LockRecord NewLock(Mutation mutation, LockRecord? replaced, LastChange lastChange, ulong newestTs) =>
         new()
