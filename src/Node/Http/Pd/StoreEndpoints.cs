@@ -191,7 +191,7 @@ internal static class StoreEndpoints
                 RegionCount = status.Regions,
                 RegionWeight = double.Parse(settings["region-weight"], CultureInfo.InvariantCulture),
                 status.RegionScore,
-                TargetRegionSize = status.RegionsSize >> 20,
+                RegionSize = status.RegionsSize >> 20,
                 stats?.SlowScore,
                 StartTs = start,
                 LastHeartbeatTs = lastHeartbeat,
