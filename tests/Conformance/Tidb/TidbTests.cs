@@ -27,7 +27,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     private static bool IsRecording => Environment.GetEnvironmentVariable("TKV_REWRITE") == "1";
 
     [TidbFact]
-    public async Task Random_queries_have_the_same_responses_with_and_without_push_down()
+    public async Task Random_queries_have_the_same_results_with_and_without_push_down()
     {
         var queries = int.Parse(Environment.GetEnvironmentVariable("TKV_QUERIES") ?? "5000");
         if (IsRecording)

@@ -29,6 +29,14 @@ public class HeatMapTests
         // A verification waits for all replicas. Otherwise the next leader might still apply these writes, and count
         // them again.
         await client.Admin.Regions.VerifyAsync(hot.Region.Id);
+        // PD refuses a transfer to a peer that the leader's last heartbeat has reported as pending.
+        await Eventually.TrueAsync(
+            async () =>
+                (await client.Admin.Regions.CheckAsync()).Problems.All(count =>
+                    count.Problem != RegionProblem.PendingPeer
+                ),
+            "PD knows that all peers have caught up"
+        );
         var follower = hot.Region.Peers.First(peer => peer.Id != hot.Leader!.Id);
         await client.Admin.Scheduling.TransferLeaderAsync(hot.Region.Id, follower.StoreId);
         await WriteAsync();
