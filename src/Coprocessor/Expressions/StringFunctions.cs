@@ -7,7 +7,7 @@ using TiKvActors.Coprocessor.Types;
 
 namespace TiKvActors.Coprocessor.Expressions;
 
-/// <summary>The string functions. Signatures that end in UTF8 count characters, the others count bytes.</summary>
+/// <summary>SQL's string functions. The UTF8 variants count characters; all other variants count bytes.</summary>
 internal static class StringFunctions
 {
     public static void AddTo(FunctionRegistry table)

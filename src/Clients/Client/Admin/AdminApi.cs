@@ -50,7 +50,7 @@ public sealed class AdminApi
     internal APIVersion ApiVersion => _cluster.Keys.ApiVersion;
     internal KeyKind KeyKind => _cluster.KeyKind;
 
-    /// <summary>Splits regions so that one begins at each key, for example to spread an expected load.</summary>
+    /// <summary>Splits regions at the given keys, for example to spread an expected load.</summary>
     /// <param name="keys">Keys of the client's keyspace, in any order.</param>
     /// <param name="raw">Whether the keys are raw. Otherwise they are transactional.</param>
     /// <exception cref="InvalidRequestException">A key is empty or too long.</exception>

@@ -176,7 +176,7 @@ internal static class TxnCliCommand
                 {
                     await session.ExecuteAsync(TxnSession.Split(line), cancellation);
                 }
-                // In a script there is no user who could react, so an error ends it, as it ends txn run.
+                // An error aborts a script, as in txn run, because no user is there to react.
                 catch (Exception e) when (!Console.IsInputRedirected && e is TikvException or CommandException)
                 {
                     output.Message($"tkv: {ExitCodeMapper.Describe(e).Message}");
