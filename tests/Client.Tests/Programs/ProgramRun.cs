@@ -133,9 +133,10 @@ internal sealed class ProgramRun
                 )
             );
         }
-        catch (DeadlineExceededException e)
+        catch (DeadlineExceededException)
         {
-            Note(e.Message);
+            // Traces have no error messages, because those may describe the real thread pool.
+            Note("the read timed out");
         }
     }
 

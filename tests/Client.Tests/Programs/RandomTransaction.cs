@@ -129,9 +129,9 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
             {
                 return await client.FindOutcomeAsync(transaction.StartTimestamp, transaction.PrimaryKey!);
             }
-            catch (DeadlineExceededException e)
+            catch (DeadlineExceededException)
             {
-                run.Note(e.Message);
+                run.Note($"{name}: the search for the outcome timed out");
             }
         }
     }
