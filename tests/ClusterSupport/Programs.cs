@@ -3,6 +3,7 @@ using System.Diagnostics;
 using System.Text;
 using TiKvActors.Host.Commands;
 using TiKvActors.Host.Playground;
+using TiKvActors.Stress.Networks;
 
 namespace TiKvActors.ClusterSupport;
 
@@ -98,4 +99,11 @@ internal sealed class ProgramFactAttribute : FactAttribute
 internal sealed class ContainerFactAttribute : FactAttribute
 {
     public ContainerFactAttribute(string program) => Skip = Programs.MissingReason(program) ?? TapNetwork.Unavailable;
+}
+
+/// <summary>A test that is skipped on machines without network namespaces.</summary>
+[AttributeUsage(AttributeTargets.Method)]
+internal sealed class NetworkFactAttribute : FactAttribute
+{
+    public NetworkFactAttribute() => Skip = TapNetwork.Unavailable;
 }

@@ -3,6 +3,7 @@ using System.Net;
 using System.Text.Json;
 using Grpc.Net.Client;
 using TiKvActors.Client;
+using TiKvActors.Stress.Networks;
 using Xunit.Abstractions;
 
 namespace TiKvActors.ClusterSupport;

@@ -144,6 +144,17 @@ public sealed class FaultFsTests
     }
 
     [GccFact]
+    public async Task Delayed_operation_continues_after_its_delay()
+    {
+        using var fs = new FaultFs();
+        fs.Set("delay sync log 1000");
+        var watch = Stopwatch.StartNew();
+        await ProbeAsync(fs, ["file", "log", "x"]);
+        Assert.True(watch.ElapsedMilliseconds >= 1000);
+        Assert.Equal(["stall sync log"], fs.Events);
+    }
+
+    [GccFact]
     public async Task Writes_fail_only_beyond_the_quota()
     {
         using var fs = new FaultFs();

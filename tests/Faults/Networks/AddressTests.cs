@@ -1,5 +1,6 @@
 using System.Net;
 using System.Security.Cryptography.X509Certificates;
+using TiKvActors.Stress.Networks;
 
 namespace TiKvActors.Faults.Networks;
 

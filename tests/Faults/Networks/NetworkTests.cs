@@ -5,8 +5,9 @@ using Akka.Configuration;
 using TiKvActors.Client;
 using TiKvActors.Hosting;
 using TiKvActors.Node.Lifecycle;
+using TiKvActors.Stress.Networks;
 using Xunit.Abstractions;
-using Way = TiKvActors.ClusterSupport.TapNetwork.Way;
+using Way = TiKvActors.Stress.Networks.TapNetwork.Way;
 
 namespace TiKvActors.Faults.Networks;
 

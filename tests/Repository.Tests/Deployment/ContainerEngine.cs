@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
+using TiKvActors.Stress.Networks;
 using Xunit.Abstractions;
-using Way = TiKvActors.ClusterSupport.TapNetwork.Way;
+using Way = TiKvActors.Stress.Networks.TapNetwork.Way;
 
 namespace TiKvActors.Repository.Tests.Deployment;
 

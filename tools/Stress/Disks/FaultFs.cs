@@ -78,7 +78,7 @@ internal sealed class FaultFs : IDisposable
     /// </param>
     /// <returns>One line for each file that lost data.</returns>
     public string LosePower(bool keepNames, string tails, ulong seed) =>
-        Gcc.Run(
+        ExternalProgram.Run(
             _programs.Value.Tool,
             Root,
             State,

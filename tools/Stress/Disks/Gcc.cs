@@ -1,7 +1,3 @@
-using System.Diagnostics;
-using System.Text;
-using TiKvActors.Host.Playground;
-
 namespace TiKvActors.Stress.Disks;
 
 /// <summary>Compiles the C libraries that tests preload into processes, when the first test needs them.</summary>
@@ -28,23 +24,12 @@ internal static class Gcc
             return name;
         // Several test processes may compile it concurrently.
         var unfinished = $"{name}.{Environment.ProcessId}";
-        Run("gcc", ["-O2", "-Wall", "-Wextra", "-Werror", .. options, "-o", unfinished, source, "-ldl", "-lpthread"]);
+        ExternalProgram.Run(
+            "gcc",
+            ["-O2", "-Wall", "-Wextra", "-Werror", .. options, "-o", unfinished, source, "-ldl", "-lpthread"]
+        );
         File.Move(unfinished, name, overwrite: true);
         return name;
-    }
-
-    /// <returns>What the program printed.</returns>
-    public static string Run(string program, params string[] arguments)
-    {
-        using var process = ChildProcess.Start(new ProcessStartInfo(program, arguments));
-        var errors = new StringBuilder();
-        process.ErrorDataReceived += (_, line) => errors.AppendLine(line.Data);
-        process.BeginErrorReadLine();
-        var output = process.StandardOutput.ReadToEnd();
-        process.WaitForExit();
-        return process.ExitCode == 0
-            ? output
-            : throw new InvalidOperationException($"{program} {string.Join(' ', arguments)}: {errors}{output}");
     }
 
     private static bool HasGcc() =>

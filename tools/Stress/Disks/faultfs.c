@@ -7,7 +7,7 @@
  *     img/INO           durable content of the file whose inode is INO; a file without one has never been opened for writing, so all of it is durable
  *     dirs/INO/         durable names of the directory whose inode is INO: hard links to images (or to files without one), symbolic links ../INO to
  *                       directories
- *     control           faults, read anew when it is replaced: lines 'ACTION OPERATIONS PATTERN [BYTES]', see parse_line
+ *     control           faults, read anew when it is replaced: lines 'ACTION OPERATIONS PATTERN [AMOUNT]', see parse_line
  *     events            one line for each operation that was made to fail or wait (the first few hundred)
  *
  * The model is the strictest that POSIX allows. Content is durable by fsync or fdatasync of the file only, up to what was written when the call began
@@ -35,6 +35,7 @@
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <sys/uio.h>
+#include <time.h>
 #include <unistd.h>
 
 static char root[PATH_MAX], state[PATH_MAX];
@@ -159,8 +160,8 @@ static struct handle *handle_of(int fd) { return fd >= 0 && fd < max_handles && 
 /* ---- Faults */
 
 enum operation { op_write = 1, op_sync = 2, op_read = 4, op_create = 8, op_rename = 16, op_unlink = 32 };
-enum action { act_eio, act_enospc, act_stall, act_lie, act_quota };
-struct rule { enum action action; int operations; char pattern[256]; long long bytes; };
+enum action { act_eio, act_enospc, act_stall, act_delay, act_lie, act_quota };
+struct rule { enum action action; int operations; char pattern[256]; long long amount; };
 enum { max_rules = 32 };
 
 static struct rule rules[max_rules];
@@ -171,6 +172,7 @@ static int events_left = 400;
 
 /*   eio|enospc OPERATIONS PATTERN   the operation fails
  *   stall OPERATIONS PATTERN        it waits until the line is gone, then goes on
+ *   delay OPERATIONS PATTERN MS     it waits for MS milliseconds, or until the line is gone
  *   lie sync PATTERN                it succeeds, but nothing becomes durable
  *   quota write DIRECTORY BYTES     what is in the directory below the root (. for the root) takes at most BYTES
  * OPERATIONS: write,sync,read,create,rename,unlink. PATTERN: of the shell, for a path below the root; * stands for slashes too. */
@@ -178,11 +180,12 @@ static void parse_line(const char *line)
 {
     char action[16], operations[128];
     struct rule *rule = &rules[rule_count];
-    int words = sscanf(line, "%15s %127s %255s %lld", action, operations, rule->pattern, &rule->bytes);
+    int words = sscanf(line, "%15s %127s %255s %lld", action, operations, rule->pattern, &rule->amount);
     if (words < 3 || rule_count + 1 == max_rules) goto wrong;
     if (!strcmp(action, "eio")) rule->action = act_eio;
     else if (!strcmp(action, "enospc")) rule->action = act_enospc;
     else if (!strcmp(action, "stall")) rule->action = act_stall;
+    else if (!strcmp(action, "delay") && words == 4) rule->action = act_delay;
     else if (!strcmp(action, "lie")) rule->action = act_lie;
     else if (!strcmp(action, "quota") && words == 4) rule->action = act_quota;
     else goto wrong;
@@ -263,18 +266,26 @@ static long long used_bytes(const char *directory)
 static long long room_in(const struct rule *quota)
 {
     char directory[PATH_MAX];
-    long long room = quota->bytes - used_bytes(format(directory, "%s/%s", root, quota->pattern));
+    long long room = quota->amount - used_bytes(format(directory, "%s/%s", root, quota->pattern));
     return room > 0 ? room : 0;
 }
 
 /* What a sync that only pretends returns from fault(). */
 enum { pretend = -1 };
 
+static long long milliseconds(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return now.tv_sec * 1000LL + now.tv_nsec / 1000000;
+}
+
 /* Waits, or returns the error that the operation is to fail with, or 0. */
 static int fault(int operation, const char *path)
 {
     const char *relative = below(path);
     if (!relative) return 0;
+    long long began = milliseconds();
     for (int stalled = 0;; stalled = 1) {
         int error = 0, stall = 0;
         pthread_mutex_lock(&control_lock);
@@ -284,6 +295,7 @@ static int fault(int operation, const char *path)
             if (rules[i].action == act_eio) error = EIO;
             else if (rules[i].action == act_enospc) error = ENOSPC;
             else if (rules[i].action == act_stall) stall = 1;
+            else if (rules[i].action == act_delay) stall |= milliseconds() - began <= rules[i].amount;
             else if (rules[i].action == act_lie && operation == op_sync) error = pretend;
         }
         pthread_mutex_unlock(&control_lock);
@@ -322,7 +334,7 @@ static int find_quota(const char *path, long long *limit, long long *room)
     for (int i = 0; i < rule_count && !found; i++) {
         if (rules[i].action != act_quota || !matches(&rules[i], relative)) continue;
         found = 1;
-        *limit = rules[i].bytes;
+        *limit = rules[i].amount;
         *room = room_in(&rules[i]);
     }
     pthread_mutex_unlock(&control_lock);
@@ -853,8 +865,8 @@ int sync_file_range(int fd, off_t from, off_t length, unsigned flags)
 {
     struct handle *handle = handle_of(fd);
     if (!handle) return real_sync_file_range(fd, from, length, flags);
-    /* Makes nothing durable, so nothing can fail. RocksDB ends the process if its first call does. */
-    fault(op_sync, handle->path);
+    /* Makes nothing durable, so nothing can fail. RocksDB ends the process if its first call does. Without flags it does no I/O. */
+    if (flags) fault(op_sync, handle->path);
     return 0;
 }
 

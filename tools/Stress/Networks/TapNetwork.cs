@@ -3,22 +3,26 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
 
-namespace TiKvActors.ClusterSupport;
+namespace TiKvActors.Stress.Networks;
 
 /// <summary>
 /// A network between hosts that each have their own network namespace. Every frame passes through this class, which
-/// delivers, delays or drops it. Tests set this for each direction between two hosts. Host 0 is the namespace of this
+/// delivers, delays or drops it. Callers set this for each direction between two hosts. Host 0 is the namespace of this
 /// process.
 /// </summary>
 internal sealed class TapNetwork : IAsyncDisposable
 {
     /// <param name="Loss">The fraction of frames that are lost.</param>
-    public readonly record struct Way(double Loss = 0, TimeSpan Delay = default)
+    /// <param name="Megabits">The rate in Mbit/s; 0 for no limit. Frames queue for it, as with <c>tc tbf</c>.</param>
+    public readonly record struct Way(double Loss = 0, TimeSpan Delay = default, double Megabits = 0)
     {
         public static Way Cut => new(Loss: 1);
     }
 
     private static readonly TimeSpan _pollTime = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>The depth of the queue at a rate limit. A frame that would wait longer is dropped.</summary>
+    private static readonly TimeSpan _maxBacklog = TimeSpan.FromMilliseconds(400);
 
     private static int _networks;
 
@@ -32,9 +36,11 @@ internal sealed class TapNetwork : IAsyncDisposable
     );
     private readonly Tap[] _taps;
     private readonly Way[,] _ways;
-    private readonly Lock _gate = new();
+    private readonly Bottleneck[,] _bottlenecks;
+    private readonly Stopwatch _clock = Stopwatch.StartNew();
+    private readonly object _gate = new();
     private readonly Random _random = new(0);
-    private readonly PriorityQueue<(int To, byte[] Frame), long> _delayed = new();
+    private readonly PriorityQueue<(int To, byte[] Frame), TimeSpan> _delayed = new();
     private readonly List<Thread> _threads = [];
     private volatile bool _ended;
 
@@ -42,9 +48,12 @@ internal sealed class TapNetwork : IAsyncDisposable
     public TapNetwork(int hosts)
     {
         _ways = new Way[hosts + 1, hosts + 1];
+        _bottlenecks = new Bottleneck[hosts + 1, hosts + 1];
         _taps = new Tap[hosts + 1];
         for (var host = 0; host <= hosts; host++)
         {
+            for (var to = 0; to <= hosts; to++)
+                _bottlenecks[host, to] = new Bottleneck();
             var device = $"{_name}-{host}";
             _taps[host] = new Tap(device);
             var within = "";
@@ -150,12 +159,21 @@ internal sealed class TapNetwork : IAsyncDisposable
             var way = _ways[from, to];
             if (_random.NextDouble() < way.Loss)
                 return;
-            if (way.Delay > TimeSpan.Zero)
+            var now = _clock.Elapsed;
+            var delay = way.Delay;
+            if (way.Megabits > 0)
             {
-                _delayed.Enqueue(
-                    (to, frame.ToArray()),
-                    Stopwatch.GetTimestamp() + (long)(way.Delay.TotalSeconds * Stopwatch.Frequency)
-                );
+                var bottleneck = _bottlenecks[from, to];
+                if (bottleneck.Backlog(now) > _maxBacklog)
+                    return;
+                delay += bottleneck.Enqueue(frame.Length, way.Megabits, now);
+            }
+
+            if (delay > TimeSpan.Zero)
+            {
+                if (delay < TimeToNextDelivery())
+                    Monitor.Pulse(_gate);
+                _delayed.Enqueue((to, frame.ToArray()), now + delay);
                 return;
             }
         }
@@ -170,21 +188,25 @@ internal sealed class TapNetwork : IAsyncDisposable
             var due = new List<(int To, byte[] Frame)>();
             lock (_gate)
             {
-                while (_delayed.TryPeek(out _, out var at) && at <= Stopwatch.GetTimestamp())
+                var wait = Math.Min(TimeToNextDelivery().TotalMilliseconds, _pollTime.TotalMilliseconds);
+                if (wait > 0)
+                    Monitor.Wait(_gate, (int)Math.Ceiling(wait));
+                while (TimeToNextDelivery() <= TimeSpan.Zero)
                     due.Add(_delayed.Dequeue());
             }
 
             foreach (var (to, frame) in due)
                 _taps[to].Write(frame);
-            if (due.Count == 0)
-                Thread.Sleep(1);
         }
     }
+
+    private TimeSpan TimeToNextDelivery() =>
+        _delayed.TryPeek(out _, out var at) ? at - _clock.Elapsed : TimeSpan.MaxValue;
 
     private static string? Probe()
     {
         if (!OperatingSystem.IsLinux())
-            return "network namespaces are Linux's";
+            return "network namespaces need Linux";
         if (!File.Exists("/dev/net/tun"))
             return "there is no /dev/net/tun";
         try
@@ -209,7 +231,7 @@ internal sealed class TapNetwork : IAsyncDisposable
         }
     }
 
-    private static void Ip(string arguments) => Programs.Run(["ip", .. arguments.Split(' ')]);
+    private static void Ip(string arguments) => ExternalProgram.Run("ip", arguments.Split(' '));
 
     /// <summary>
     /// A network device whose frames this process reads and writes, even after the device was moved to another
@@ -218,6 +240,7 @@ internal sealed class TapNetwork : IAsyncDisposable
     private sealed class Tap : IDisposable
     {
         private const int ReadWrite = 2;
+        private const int CloseOnExec = 0x80000;
         private const ulong TunSetIff = 0x400454ca;
         private const short TapWithoutHeader = 0x1002;
         private const short PollIn = 1;
@@ -226,7 +249,7 @@ internal sealed class TapNetwork : IAsyncDisposable
 
         public Tap(string device)
         {
-            _file = open("/dev/net/tun", ReadWrite);
+            _file = open("/dev/net/tun", ReadWrite | CloseOnExec);
             if (_file < 0)
                 throw new InvalidOperationException($"/dev/net/tun: {Marshal.GetLastPInvokeErrorMessage()}");
             var request = new byte[40];
@@ -252,7 +275,7 @@ internal sealed class TapNetwork : IAsyncDisposable
         /// Sends a frame to the device. If the device is down or its queue is full, the frame is lost, as on any
         /// network.
         /// </summary>
-        public void Write(ReadOnlySpan<byte> frame) => _ = write(_file, frame.ToArray(), frame.Length);
+        public void Write(ReadOnlySpan<byte> frame) => _ = write(_file, in frame[0], frame.Length);
 
         public void Dispose() => _ = close(_file);
 
@@ -284,17 +307,10 @@ internal sealed class TapNetwork : IAsyncDisposable
         private static extern nint read(int file, byte[] buffer, nint count);
 
         [DllImport("libc", SetLastError = true)]
-        private static extern nint write(int file, byte[] buffer, nint count);
+        private static extern nint write(int file, in byte buffer, nint count);
 
         [DllImport("libc", SetLastError = true)]
         private static extern int close(int file);
 #pragma warning restore IDE1006, SYSLIB1054
     }
-}
-
-/// <summary>A test that is skipped on machines without network namespaces.</summary>
-[AttributeUsage(AttributeTargets.Method)]
-internal sealed class NetworkFactAttribute : FactAttribute
-{
-    public NetworkFactAttribute() => Skip = TapNetwork.Unavailable;
 }
