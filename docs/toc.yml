@@ -57,6 +57,7 @@
     - href: internals/overload.md
     - href: internals/wire.md
     - href: internals/leases.md
+    - href: internals/health.md
     - href: internals/serializable.md
     - href: internals/sst-files.md
     - href: internals/backup.md

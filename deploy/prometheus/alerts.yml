@@ -118,14 +118,13 @@ groups:
           summary: "Writes to the {{ $labels.db }} engine of {{ $labels.node }} wait for compactions."
           action: "The disk does not keep up. Lower the rate of writes, add a store, or use a faster disk."
 
-      - alert: TikvStoreSlow
-        expr: tikv_raftstore_slow_score >= 80
-        for: 5m
+      - alert: TikvNodeDegraded
+        expr: avg_over_time(tikv_node_degraded{cause!="disk space"}[5m]) > 0.2
         labels:
           severity: warning
         annotations:
-          summary: "The disk or the network of {{ $labels.node }} is slow."
-          action: "Check the latency of its disk, and its round trips to the other nodes."
+          summary: "{{ $labels.node }} is much slower than the other nodes. The cause: {{ $labels.cause }}."
+          action: "Healthy nodes lead its regions meanwhile. `tkv ctl diagnose` shows the delay, and what to look for."
 
   - name: tikv-requests
     rules:

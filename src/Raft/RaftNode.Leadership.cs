@@ -18,12 +18,15 @@ internal sealed partial class RaftNode
     /// <summary>A follower is absent after this many quorum checks without a response.</summary>
     private const int AbsentChecks = 3;
 
+    /// <summary>The number of election timeouts by which a slow disk can prolong an election.</summary>
+    private const int MaxVoteDelayTimeouts = 20;
+
     /// <summary>The votes received in the current campaign.</summary>
     private readonly Dictionary<ulong, bool> _votes = [];
 
     /// <summary>
     /// Ticks since the leader was heard, a vote was granted or a campaign began; on the leader, since the last quorum
-    /// check. Negative during the last leader's head start.
+    /// check. Negative during the last leader's head start, and after a slow write of a vote.
     /// </summary>
     private int _electionElapsed;
 
@@ -77,6 +80,9 @@ internal sealed partial class RaftNode
     public bool IsPromised => _liveness.PromisedLeader != 0;
 
     private bool HasPromiseEnded => _promisedEpoch != 0 && !IsPromised;
+
+    /// <summary>True while an election waits until this peer's vote is durable.</summary>
+    private bool IsWritingVote => LeaderId == 0 && _vote != 0 && (Term != _durableTerm || _vote != _durableVote);
 
     // ---- elections
 
@@ -157,6 +163,14 @@ internal sealed partial class RaftNode
         NoteLostLeader(now);
         if (IsIdleFollower)
             return;
+        if (IsWritingVote)
+        {
+            // The other disks may be as slow, and may have to finish another write first. So the timeout grows by
+            // twice the time of this write. Otherwise no election could finish on slow disks.
+            _electionElapsed = Math.Max(_electionElapsed - 2, -MaxVoteDelayTimeouts * _config.TimeoutTicks);
+            return;
+        }
+
         _electionElapsed++;
         if (_electionElapsed < _electionTimeout)
             return;
@@ -718,7 +732,7 @@ internal sealed partial class RaftNode
                 return 0;
             if (IsIdleFollower || IsIdleLeader)
                 return int.MaxValue;
-            if (IsLeader ? MayDeferUncommitted : HasPromiseEnded)
+            if (IsLeader ? MayDeferUncommitted : HasPromiseEnded || IsWritingVote)
                 return 0;
             var due = IsLeader
                 ? Math.Min(_config.TimeoutTicks - _electionElapsed, FollowUpTicks - _ticksSinceFollowUp)

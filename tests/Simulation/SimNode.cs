@@ -213,7 +213,7 @@ internal sealed partial class SimNode
     private void Tick()
     {
         _tickIsDue = false;
-        foreach (var to in _liveness.TakeDueHeartbeats(stall: TimeSpan.Zero))
+        foreach (var to in _liveness.TakeDueHeartbeats())
             SendHeartbeat(to);
         _liveness.Tick(LocalNow, int.MaxValue);
         Raft!.Tick(LocalNow);
@@ -224,7 +224,7 @@ internal sealed partial class SimNode
     /// <summary>Each peer is its own store here. Its heartbeats travel apart from its messages, in any order.</summary>
     private void SendHeartbeat(ulong to)
     {
-        var heartbeat = _liveness.HeartbeatTo(to, LocalNow)!;
+        var heartbeat = _liveness.HeartbeatTo(to, LocalNow);
         _cluster.Network.Send(new Message { From = Id, To = to }, DepartsIn, _ =>
         {
             var receiver = _cluster.NodeOrNew(to);

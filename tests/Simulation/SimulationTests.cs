@@ -76,6 +76,21 @@ public class SimulationTests
     }
 
     [Fact]
+    public void Simulation_of_slow_disks_makes_progress()
+    {
+        var level = SimLevel.Of("stores");
+        var coverage = new Coverage();
+        for (var seed = 1; seed <= Tier.Count(15, full: 300); seed++)
+        {
+            var result = level.Run(seed, "stores-slow-disks", level.DefaultSteps, null);
+            coverage.Add(result.Coverage);
+            Assert.True(result.Failure is null, $"seed {seed}: {result.Failure}");
+        }
+
+        Assert.True(coverage["health: slow syncs"] > 0 && coverage["health: hung reads"] > 0, $"{coverage}");
+    }
+
+    [Fact]
     public void Simulation_of_overloaded_stores_finds_no_violation()
     {
         var level = SimLevel.Of("stores");

@@ -249,16 +249,11 @@ internal sealed class SitesRun(
             )
             .Select(e => $"after {(e.TimeMillis - began) / 1000} s: {e.Text}")
             .Concat(report.Nodes.Select(node => node.Error).Where(error => error.Length > 0))
+            .Concat(report.Nodes.Where(node => node.Slowdown is not null).Select(node => $"{node.Address} is slow"))
             .ToList();
         if (disturbances.Count > 0)
             throw new CommandException(ExitCode.Failed, string.Join('\n', disturbances));
         Report("elections and lost nodes", $"none");
-        foreach (
-            var status in (await inA.Admin.Scheduling.ListSchedulersAsync(stop)).Schedulers.Where(s =>
-                s.Scheduler.Name == "evict-slow-store"
-            )
-        )
-            Report(status.Scheduler.Name, $"{status.Finding}");
 
         Task<WorkloadResult> WriteAsync(double seconds) =>
             LoadAsync(

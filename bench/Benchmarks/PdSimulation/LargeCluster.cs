@@ -113,14 +113,7 @@ internal sealed class LargeCluster
         var config = new PdConfig(Replicas, Protocol.Kvrpcpb.APIVersion.V2)
         {
             Scheduling = options.Scheduling,
-            Schedulers =
-            [
-                BalanceLeader.Name,
-                BalanceRegion.Name,
-                HotRegionScheduler.Reads,
-                HotRegionScheduler.Writes,
-                SchedulerTable.EvictSlowStore,
-            ],
+            Schedulers = [BalanceLeader.Name, BalanceRegion.Name, HotRegionScheduler.Reads, HotRegionScheduler.Writes],
             SplitsKeyspaces = true,
         };
         _pd = new PdState(config, ByteString.CopyFromUtf8("simulation"));

@@ -306,6 +306,16 @@ internal static class LogMessages
     public static void LeaderHangs(this ILoggingAdapter log, string region) =>
         log.Warning("TKA311 The leader of {Region} has not finished a message in time, and loses its lease", region);
 
+    /// <remarks>See docs/operating/troubleshooting.md#handle-a-degraded-node.</remarks>
+    public static void NodeDegraded(this ILoggingAdapter log, string reason) =>
+        log.Warning("TKA140 This node is degraded, and hands its leaders to healthy nodes: {Reason}", reason);
+
+    public static void NodeRecovered(this ILoggingAdapter log) =>
+        log.Warning("TKA141 This node is no longer degraded, and can lead again");
+
+    public static void DiskProbeFailed(this ILoggingAdapter log, string reason) =>
+        log.Debug("TKA142 The disk's latency cannot be measured: {Reason}", reason);
+
     public static void SnapshotPullFailed(this ILoggingAdapter log, ulong regionId, ulong storeId, string reason) =>
         log.RegionWarning(
             "TKA304 Region {RegionId}: cannot receive a snapshot from store {StoreId} yet: {Reason}",

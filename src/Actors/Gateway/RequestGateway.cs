@@ -184,7 +184,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
     }
 
     private GetHealthFeedbackResponse Health() =>
-        node.Health is { } health
+        node.HealthFeedback is { } health
             ? new GetHealthFeedbackResponse { HealthFeedback = health }
             : new GetHealthFeedbackResponse { RegionError = WithoutStore(0) };
 

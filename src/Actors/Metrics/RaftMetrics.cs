@@ -39,11 +39,6 @@ internal static class RaftMetrics
         metrics.Gauge("tikv.raftstore.unapplied_entries", "Committed entries that wait for an applier", () =>
             store()?.Queues.Applying.Now ?? 0
         );
-        metrics.Gauge(
-            "tikv.raftstore.slow_score",
-            "How slow the store's disk or network is, from 1 (good) to 100",
-            () => store()?.Transport.SlowScore ?? 1
-        );
         metrics.Counter("tikv.raftstore.admin_cmd", "Applied splits (batch_split) and merges (commit_merge)", () =>
             [
                 new MetricSample(counters.Splits.Value, ("type", "batch_split"), ("status", "success")),

@@ -1,11 +1,13 @@
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Stores;
+using TiKvActors.Cluster.Diagnosis;
+using TiKvActors.Protocol;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Feeds;
 
 namespace TiKvActors.Actors.Metrics;
 
-/// <summary>The metrics of a node's data directory and its disk.</summary>
+/// <summary>The metrics of a node's data directory, its disk and its health.</summary>
 internal static class StoreMetrics
 {
     /// <param name="node">Returns null while the engines are closed.</param>
@@ -26,6 +28,11 @@ internal static class StoreMetrics
             "tikv.store.disk_full",
             "1 if the store refuses writes because its disk is almost full, else 0",
             () => disk.Full is null ? 0 : 1
+        );
+        metrics.Gauge(
+            "tikv.node.degraded",
+            "1 for the cause that makes the node much slower than the others, so that it gives up its leaders; else 0",
+            () => Enum.GetValues<HealthCause>().Select(Degraded)
         );
         metrics.Gauge(
             "tikv.store.damaged",
@@ -50,6 +57,9 @@ internal static class StoreMetrics
         metrics.Counter("tikv.watch.sent_rows", "Changes that were sent to watchers", () => Feeds()?.SentRows ?? 0);
 
         FeedStreamTotals? Feeds() => node()?.Store?.FeedTotals;
+
+        MetricSample Degraded(HealthCause cause) =>
+            new(node()?.Health.Verdict?.Cause == cause ? 1 : 0, ("cause", SlowNodeChecks.NameOf(cause)));
 
         IEnumerable<MetricSample> Sizes()
         {

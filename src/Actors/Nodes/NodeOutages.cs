@@ -1,4 +1,6 @@
 using TiKvActors.Actors.Workarounds;
+using TiKvActors.Cluster.Diagnosis;
+using TiKvActors.Protocol;
 using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Actors.Nodes;
@@ -7,9 +9,16 @@ namespace TiKvActors.Actors.Nodes;
 internal static class NodeOutages
 {
     /// <summary>Returns the reasons why a node can't serve; empty if none.</summary>
-    public static IReadOnlyList<string> Of(TikvExtension node) => [.. Find(node).Select(outage => outage.Reason)];
+    public static IReadOnlyList<string> Of(TikvExtension node)
+    {
+        var reasons = Find(node).Select(outage => outage.Reason).ToList();
+        // A node with a full disk still answers quickly.
+        if (node.Node?.Health.Verdict is { Cause: not HealthCause.DiskSpace } verdict)
+            reasons.Add($"the node is degraded: {SlowNodeChecks.Describe(verdict)}");
+        return reasons;
+    }
 
-    /// <summary>Returns the same reasons, each with what to do about it.</summary>
+    /// <summary>Returns the reasons other than a slowdown, each with what to do about it.</summary>
     internal static IEnumerable<string> WithRemedies(TikvExtension node) =>
         Find(node).Select(outage => $"{outage.Reason.TrimEnd('.')}. {outage.Remedy}");
 

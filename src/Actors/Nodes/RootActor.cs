@@ -17,6 +17,7 @@ using TiKvActors.Actors.Stores;
 using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Health;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Stores;
@@ -252,11 +253,13 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
             ResponseMemory = extension.ResponseMemory,
             ReportRemoval = removal => status.Removed.TrySetResult(removal),
             Identity = group.Identity,
+            Health = new NodeHealth(HealthConfig.For(_settings.Peer.Raft)),
         };
         ClusterVersionGate.Get(Context.System).Raise(opened.Engines.ClusterVersion);
         Start(VersionRecorder.Props(opened.Engines), "version");
         Start(DiskMonitor.Props(_settings.DataDirectory, _settings.Disk, opened.Engines, extension.Disk), "disk");
         Start(BacklogMonitor.Props(node), "backlog");
+        Start(HealthMonitor.Props(node), "health");
         Start(Props.Create(() => new SpaceReclaimerActor(node, _settings.Disk)), "space");
         if (opened.MemberId is { } admitted)
             _member ??= new JoinAction.StartMember(admitted, FirstMembers: []);

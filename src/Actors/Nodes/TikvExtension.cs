@@ -219,7 +219,7 @@ internal sealed class TikvExtension : IExtension
         Parts is { } parts ? [Membership.Claim, .. parts.Acceptances] : [];
 
     /// <summary>Null while the store doesn't serve.</summary>
-    public HealthFeedback? Health => Node?.Health;
+    public HealthFeedback? HealthFeedback => Node?.HealthFeedback;
 
     /// <summary>
     /// Describes what the node's replicas, including its meta group member, have yet to catch up with since the engines

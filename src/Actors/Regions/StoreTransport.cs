@@ -7,6 +7,7 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Health;
 using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Storage;
@@ -23,20 +24,17 @@ internal sealed class StoreTransport(
     StoreOrMetaProfile role,
     StoreContext store,
     StoreEngines engines,
+    NodeHealth health,
     QueueLength queue,
     bool compresses
 )
 {
     private sealed record NextProbes;
 
-    /// <summary>
-    /// The time between two probes. The score of the network changes every ten seconds, and needs several in that time.
-    /// </summary>
     private static readonly TimeSpan _probeInterval = TimeSpan.FromSeconds(3);
 
     private readonly ConcurrentDictionary<ulong, IActorRef> _links = new();
     private readonly Dictionary<ulong, string> _addresses = [];
-    private readonly NetworkSlowScore _network = new();
     private readonly StoreTopology _topology = store.Resources.Topology;
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(host.System);
 
@@ -53,9 +51,6 @@ internal sealed class StoreTransport(
 
     /// <summary>The host:port of the other stores, by store id.</summary>
     public IReadOnlyDictionary<ulong, string> Addresses => _addresses;
-
-    /// <summary>How slow the disk or the network is, whichever is worse: from 1 (good) to 100. Thread-safe.</summary>
-    public int SlowScore => Math.Max(engines.Journal.SlowScore, _network.At(store.Now));
 
     public void Start() => host.Timers.StartPeriodicTimer("probes", new NextProbes(), _probeInterval);
 
@@ -115,7 +110,8 @@ internal sealed class StoreTransport(
 
     public void SendDueHeartbeats()
     {
-        foreach (var storeId in store.Liveness.TakeDueHeartbeats(engines.Journal.Stall))
+        store.Liveness.SetHealth(health.Report);
+        foreach (var storeId in store.Liveness.TakeDueHeartbeats())
         {
             if (_links.TryGetValue(storeId, out var link))
                 link.Tell(StoreLink.HeartbeatDue.Instance);
@@ -167,8 +163,15 @@ internal sealed class StoreTransport(
         }
 
         if (batch.Heartbeat is { } heartbeat)
-            store.Liveness.Receive(from, heartbeat, now);
+            OnHeartbeat(from, heartbeat, now);
         return true;
+    }
+
+    private void OnHeartbeat(ulong from, StoreHeartbeat heartbeat, TimeSpan now)
+    {
+        var roundTrip = store.Liveness.Receive(from, heartbeat, now);
+        if (roundTrip is not null && _addresses.TryGetValue(from, out var address))
+            health.Receive(address, heartbeat.Health, roundTrip.Value, now);
     }
 
     public BatchRaftMessage? MessagesIn(StoreRaftBatch batch)
@@ -243,7 +246,6 @@ internal sealed class StoreTransport(
     {
         var now = store.Now;
         var address = $"{from?.Host}:{from?.Port}";
-        _network.Answered(sentAt, now);
         foreach (var (storeId, _) in _addresses.Where(known => known.Value == address && sentAt <= now))
             _topology.NoteRoundTrip(storeId, now - sentAt);
     }

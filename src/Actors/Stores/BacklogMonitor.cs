@@ -18,7 +18,9 @@ internal sealed class BacklogMonitor(NodeState node) : UntypedActor, IWithTimers
     public ITimerScheduler Timers { get; set; } = null!;
 
     public static Props Props(NodeState node) =>
-        Akka.Actor.Props.Create(() => new BacklogMonitor(node)).WithDispatcher("tikv.internal.dispatchers.backlog");
+        Akka
+            .Actor.Props.Create(() => new BacklogMonitor(node))
+            .WithDispatcher("tikv.internal.dispatchers.disk-monitors");
 
     protected override void PreStart() => Self.Tell(new Poll());
 

@@ -2,6 +2,7 @@ using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Routing;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Health;
 using TiKvActors.Regions.Monitoring;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Regions.Stores;
@@ -52,6 +53,8 @@ internal sealed class NodeState(
 
     public required NodeIdentity Identity { get; init; }
 
+    public required NodeHealth Health { get; init; }
+
     /// <summary>Null until the store serves, and after it has stopped.</summary>
     public StoreHandle? Store => store.Serving;
 
@@ -62,7 +65,7 @@ internal sealed class NodeState(
     public IReadOnlyList<Protocol.Metapb.Store> KnownStores => store.KnownStores;
 
     /// <summary>The store's health, in the form that TiKV's clients expect; null while it doesn't serve.</summary>
-    public HealthFeedback? Health =>
+    public HealthFeedback? HealthFeedback =>
         Store is { } serving
             ? new()
             {
@@ -70,7 +73,7 @@ internal sealed class NodeState(
                 // Clients ignore feedback whose number is not above the last one. PD's time is used because this
                 // machine's clock may move backwards.
                 FeedbackSeqNo = (ulong)(PdTime.Milliseconds ?? 1),
-                SlowScore = serving.Transport.SlowScore,
+                SlowScore = Health.SlowScore,
             }
             : null;
 

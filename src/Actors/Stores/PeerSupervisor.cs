@@ -63,7 +63,15 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
         Keys = new KeyKindClassifier(role.Ident.ApiVersion, node.Engines);
         var sendRate = new SnapshotRateLimiter(settings.Snapshot, node.RequestsPerCore);
         Workers = new StoreWorkers(host, settings, Store, Keys, Queues, node.Engines.Data, node.Snapshots, sendRate);
-        Transport = new StoreTransport(host, role, Store, node.Engines, Queues.Linking, settings.CompressesLinks);
+        Transport = new StoreTransport(
+            host,
+            role,
+            Store,
+            node.Engines,
+            node.Health,
+            Queues.Linking,
+            settings.CompressesLinks
+        );
         _peers = new StorePeers<IActorRef>(this, Store.Engine, Store.Ranges, settings.Store, Store.StoreId);
         _pulls = new SnapshotPulls<IActorRef, IActorRef>(
             settings.Snapshot.MaxReceiving,

@@ -127,7 +127,7 @@ internal sealed class StoreHeartbeats(
             BytesRead = (ulong)since.ReadBytes,
             KeysRead = (ulong)since.ReadRows,
             Interval = new TimeInterval { StartTimestamp = _loadReportedAt, EndTimestamp = now },
-            SlowScore = (ulong)peers.Transport.SlowScore,
+            SlowScore = (ulong)node.Health.SlowScore,
             MaxReceivingSnapCount = (uint)settings.Snapshot.MaxReceiving,
             DamagedRegionsId = { _damaged.RegionIds },
             DamagedPeersId = { _damaged.PeerIds },

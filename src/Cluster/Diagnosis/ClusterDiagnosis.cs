@@ -19,6 +19,7 @@ internal static class ClusterDiagnosis
             .. AvailabilityChecks.Run(report, outage),
             .. RegionChecks.Run(report, outage),
             .. RedundancyChecks.Run(report, layout, outage),
+            .. SlowNodeChecks.Run(answered),
             .. ResourceChecks.Run(inspected),
             .. KeyspaceChecks.Run(report),
             NodeMismatchChecks.Clocks(answered),

@@ -185,7 +185,7 @@ internal sealed class ClientPorts : IAsyncDisposable
                         .. StoreServices(actors, _access),
                         new(BackupWorker.Descriptor, binder => BackupWorker.BindService(binder, worker)),
                     ],
-                    _ => Task.FromResult(actors is { ClosedReason: null, Node.Health: not null }),
+                    _ => Task.FromResult(actors is { ClosedReason: null, Node.HealthFeedback: not null }),
                     endpoints: null
                 )
                 .ConfigureAwait(false);

@@ -15,7 +15,7 @@ internal static class StatusEndpoints
 
     public static void Map(IEndpointRouteBuilder routes, ActorBridge actors)
     {
-        routes.MapGet("/status", () => actors.Node.Health is null ? NotServing() : Results.Ok());
+        routes.MapGet("/status", () => actors.Node.HealthFeedback is null ? NotServing() : Results.Ok());
         routes.MapGet("/config", () =>
             ModeOf(actors) is { } mode
                 ? Results.Text(Settings(actors.System, mode) + "\n", ConfigJson.ContentType)

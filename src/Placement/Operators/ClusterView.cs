@@ -13,9 +13,6 @@ internal sealed class LeaderConstraints
 
     /// <summary>The stores that lead as many regions as possible.</summary>
     public HashSet<ulong> Granted { get; } = [];
-
-    /// <summary>The store that evict-slow-store keeps leaders away from; null if none.</summary>
-    public ulong? SlowStore { get; set; }
 }
 
 /// <summary>

@@ -2,11 +2,8 @@ using TiKvActors.Placement.Operators;
 
 namespace TiKvActors.Placement.Schedulers;
 
-/// <summary>
-/// Moves all leaders away from a store. Used for evict-leader, and by evict-slow-store. Compare PD's
-/// pkg/schedule/schedulers/evict_leader.go.
-/// </summary>
-internal sealed class EvictLeader(string kind, Func<ClusterView, ulong?> choose) : IScheduler
+/// <summary>Moves all leaders away from a store. Compare PD's pkg/schedule/schedulers/evict_leader.go.</summary>
+internal sealed class EvictLeader(ulong storeId) : IScheduler
 {
     public const string Name = "evict-leader";
 
@@ -14,15 +11,13 @@ internal sealed class EvictLeader(string kind, Func<ClusterView, ulong?> choose)
 
     public SchedulerProposal Next(ClusterView view, Random random)
     {
-        if (choose(view) is not { } storeId)
-            return SchedulerProposal.Nothing(SlowStoreDetector.NoEvictionReason(view.Stores, view.Now));
         var leaders = view.Regions.On(storeId).Leaders;
         // All regions are looked at, so that those that must stay don't hide the last ones that can move.
         foreach (var info in view.PickLeaders(leaders, random, leaders.Count))
         {
             if (view.BestLeader(info) is { } target)
             {
-                var goal = this.TransferGoal(kind, info, target, $"store {storeId} must not lead any region");
+                var goal = this.TransferGoal(Name, info, target, $"store {storeId} must not lead any region");
                 return new SchedulerProposal(goal, $"store {storeId} still leads regions");
             }
         }

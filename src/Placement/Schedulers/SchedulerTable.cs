@@ -45,13 +45,13 @@ internal sealed class ActiveScheduler(Scheduler description, IScheduler algorith
 /// </summary>
 internal sealed class SchedulerTable
 {
-    public const string EvictSlowStore = "evict-slow-store";
+    /// <summary>The slow score from which a store counts as degraded, on TiKV's scale from 1 to 100.</summary>
+    private const ulong DegradedScore = 80;
 
     /// <summary>The names of all schedulers, in the order in which they run.</summary>
     public static IReadOnlyList<string> Names { get; } =
     [
         EvictLeader.Name,
-        EvictSlowStore,
         GrantLeader.Name,
         HotRegionScheduler.Reads,
         HotRegionScheduler.Writes,
@@ -118,8 +118,7 @@ internal sealed class SchedulerTable
             BalanceRegion.Name => new BalanceRegion(),
             HotRegionScheduler.Reads => new HotRegionScheduler(areReads: true),
             HotRegionScheduler.Writes => new HotRegionScheduler(areReads: false),
-            EvictLeader.Name => new EvictLeader(EvictLeader.Name, _ => description.StoreId),
-            EvictSlowStore => new EvictLeader(EvictSlowStore, view => view.Rules.SlowStore),
+            EvictLeader.Name => new EvictLeader(description.StoreId),
             GrantLeader.Name => new GrantLeader(description.StoreId),
             ScatterRange.Name => new ScatterRange(description.StartKey, description.EndKey),
             RandomMerge.Name => new RandomMerge(),
@@ -144,12 +143,14 @@ internal sealed class SchedulerTable
         return null;
     }
 
-    /// <summary>Returns the leader constraints of the schedulers that are not paused.</summary>
-    /// <param name="slow">The store that was slow until now; 0 if none.</param>
+    /// <summary>Returns the leader constraints of degraded stores, and of the schedulers that are not paused.</summary>
     /// <param name="wall">Unix milliseconds.</param>
-    internal LeaderConstraints LeaderRulesAt(Tables.StoreTable stores, ulong slow, TimeSpan now, long wall)
+    internal LeaderConstraints LeaderRulesAt(Tables.StoreTable stores, long wall)
     {
         var rules = new LeaderConstraints();
+        // A degraded store moves its leaders itself. PD only has to keep them away.
+        foreach (var store in stores.All.Where(s => stores.StatsOf(s.Id)?.SlowScore >= DegradedScore))
+            rules.Evicted[store.Id] = "it is degraded";
         foreach (var active in _active.Values.Where(s => s.PausedUntil <= wall))
         {
             switch (active.Description.Name)
@@ -159,10 +160,6 @@ internal sealed class SchedulerTable
                     break;
                 case GrantLeader.Name:
                     rules.Granted.Add(active.Description.StoreId);
-                    break;
-                case EvictSlowStore when SlowStoreDetector.Find(stores, slow, now) is { } found:
-                    rules.SlowStore = found;
-                    rules.Evicted[found] = "it is slow";
                     break;
             }
         }

@@ -48,7 +48,7 @@ internal sealed class Coordinator(
         operators.Expire(regions, now);
         views.RefreshExpectedChanges();
         patrol.Run(events, mergesRegions: !isRecovering, now);
-        views.LeaderConstraints = schedulers.LeaderRulesAt(stores, views.LeaderConstraints.SlowStore ?? 0, now, wall);
+        views.LeaderConstraints = schedulers.LeaderRulesAt(stores, wall);
         foreach (var scheduler in schedulers.All.Where(s => s.PausedUntil <= wall && s.DueAt <= now))
         {
             if (WaitReason(scheduler.Algorithm, isRecovering, now) is { } reason)

@@ -3,7 +3,7 @@ using System.Text.RegularExpressions;
 
 namespace TiKvActors.Protocol.Common;
 
-/// <summary>Reads and writes durations as Go does, but also with days: 500ms, 1.5h, 1h30m0s, 7d.</summary>
+/// <summary>Compares durations, and reads and writes them as Go does, but also with days: 500ms, 1h30m, 7d.</summary>
 internal static partial class Durations
 {
     private const double MaxTicks = 1e6 * TimeSpan.TicksPerDay;
@@ -16,6 +16,10 @@ internal static partial class Durations
         ("h", TimeSpan.TicksPerHour),
         ("d", TimeSpan.TicksPerDay),
     ];
+
+    public static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
+
+    public static TimeSpan Max(TimeSpan a, TimeSpan b) => a > b ? a : b;
 
     /// <summary>Writes a time in the largest unit that divides it, or else in whole milliseconds.</summary>
     public static string Text(TimeSpan time)

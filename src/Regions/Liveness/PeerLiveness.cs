@@ -1,3 +1,4 @@
+using TiKvActors.Protocol;
 using TiKvActors.Raft;
 
 namespace TiKvActors.Regions.Liveness;
@@ -22,6 +23,12 @@ internal sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong pe
     public bool IsDeposed => _isDeposed;
 
     public long WallTicks => store.WallTicks;
+
+    /// <inheritdoc cref="StoreLiveness.DegradedBy"/>
+    public HealthCause? DegradedBy => store.DegradedBy;
+
+    /// <summary>Returns whether another member of the region is on a degraded node.</summary>
+    public bool IsDegraded(ulong memberId) => store.IsDegraded(storeOf(memberId));
 
     public ulong Promise(ulong leaderId, ulong term)
     {

@@ -22,11 +22,6 @@ internal sealed class StoreLiveness(
     Action<ulong, bool>? onSupportChanged = null
 )
 {
-    /// <summary>
-    /// A store sends no heartbeats while a write to its journal takes longer than this many election timeouts.
-    /// </summary>
-    private const int MaxStallTimeouts = 3;
-
     private readonly Lock _gate = new();
     private readonly SortedList<ulong, OtherStore> _stores = [];
     private readonly Dictionary<(ulong RegionId, ulong PeerId), FollowerPromise> _promises = [];
@@ -34,7 +29,10 @@ internal sealed class StoreLiveness(
     // The regions whose peers have yet to learn of a change.
     private readonly SortedSet<ulong> _followersToTell = [];
     private readonly SortedSet<ulong> _leadersToTell = [];
-    private bool _isStalled;
+    private volatile HealthReport? _health;
+
+    /// <summary>Why this store's node is degraded; null if it isn't.</summary>
+    public HealthCause? DegradedBy => _health is { HasDegradedBy: true } health ? health.DegradedBy : null;
 
     public int SupportedStores
     {
@@ -50,24 +48,24 @@ internal sealed class StoreLiveness(
     /// </summary>
     private int HeartbeatTicks => Math.Max(1, config.ElectionTimeoutTicks / 5);
 
-    /// <summary>Returns the heartbeat for a batch that is about to be sent; null while the disk stalls.</summary>
-    public StoreHeartbeat? HeartbeatTo(ulong storeId, TimeSpan now)
+    /// <summary>Returns the heartbeat for a batch that is about to be sent.</summary>
+    public StoreHeartbeat HeartbeatTo(ulong storeId, TimeSpan now)
     {
         lock (_gate)
         {
-            if (_isStalled)
-                return null;
             var store = StoreOf(storeId);
             store.TicksSinceSent = 0;
             store.AwaitsResponse = false;
             var heartbeat = store.Pair.MakeHeartbeat(now, WallTicks);
+            heartbeat.Health = _health;
             store.Audit.AddTo(heartbeat);
             return heartbeat;
         }
     }
 
     /// <summary>Handles the heartbeat of a batch. Call it before the batch's messages are delivered.</summary>
-    public void Receive(ulong storeId, StoreHeartbeat heartbeat, TimeSpan now)
+    /// <returns>The round trip that the heartbeat completes; null if none.</returns>
+    public TimeSpan? Receive(ulong storeId, StoreHeartbeat heartbeat, TimeSpan now)
     {
         lock (_gate)
         {
@@ -75,21 +73,44 @@ internal sealed class StoreLiveness(
             var wasSilent = store.Pair.IsSilent;
             var isAccepted = store.Pair.Receive(heartbeat, now);
             if (!isAccepted)
-                return;
+                return null;
             store.AwaitsResponse |= wasSilent;
             Release(store.Audit.Receive(heartbeat));
             FollowEpochs(storeId, store);
+            FollowHealth(store, isDegraded: heartbeat.Health is { HasDegradedBy: true });
+            if (heartbeat.EchoedIncarnation != incarnation)
+                return null;
+            return TimeSpan.FromTicks(Math.Max(0, now.Ticks - heartbeat.EchoedSentAt - heartbeat.EchoDelay));
         }
     }
 
-    /// <summary>Called once in each tick interval, however busy the store is.</summary>
-    /// <param name="stall">How long the journal's current write has taken so far.</param>
-    /// <returns>The stores that need a batch now, even an empty one.</returns>
-    public List<ulong> TakeDueHeartbeats(TimeSpan stall)
+    /// <summary>Sets the report that heartbeats carry. If the node has become degraded, its leaders get a tick.</summary>
+    public void SetHealth(HealthReport? health)
     {
         lock (_gate)
         {
-            _isStalled = stall >= MaxStallTimeouts * config.ElectionTimeout;
+            var before = DegradedBy;
+            _health = health;
+            if (DegradedBy is null || DegradedBy == before)
+                return;
+            foreach (var store in _stores.Values)
+                TellLeaders(store);
+        }
+    }
+
+    /// <summary>Returns whether another store's last heartbeat said that its node is degraded.</summary>
+    public bool IsDegraded(ulong storeId)
+    {
+        lock (_gate)
+            return _stores.GetValueOrDefault(storeId) is { IsDegraded: true };
+    }
+
+    /// <summary>Called once in each tick interval, however busy the store is.</summary>
+    /// <returns>The stores that need a batch now, even an empty one.</returns>
+    public List<ulong> TakeDueHeartbeats()
+    {
+        lock (_gate)
+        {
             var due = new List<ulong>();
             foreach (var (storeId, store) in _stores)
             {
@@ -119,7 +140,8 @@ internal sealed class StoreLiveness(
     /// Spreads the elections after the loss of a store, so that requests can overtake them.
     /// </param>
     /// <returns>
-    /// The regions whose peers need a tick, because their promise has ended or their followers' support has changed.
+    /// The regions whose peers need a tick, because their promise has ended, their followers' support has changed, or
+    /// they lead on a degraded node.
     /// </returns>
     public List<ulong> Tick(TimeSpan now, int maxRegions)
     {
@@ -144,7 +166,7 @@ internal sealed class StoreLiveness(
         if (store.ReceivedEpoch != store.Pair.Received.Epoch)
         {
             store.ReceivedEpoch = store.Pair.Received.Epoch;
-            _leadersToTell.UnionWith(store.Audit.Led.All.Select(follower => follower.RegionId));
+            TellLeaders(store);
         }
 
         if (store.GivenEpoch == store.Pair.GivenEpoch)
@@ -155,6 +177,17 @@ internal sealed class StoreLiveness(
         if (store.WasLost)
             onSupportChanged?.Invoke(storeId, store.GivenEpoch != 0);
     }
+
+    private void FollowHealth(OtherStore store, bool isDegraded)
+    {
+        // Leaders that have found no healthy successor may have one now.
+        if (store.IsDegraded && !isDegraded && DegradedBy is not null)
+            TellLeaders(store);
+        store.IsDegraded = isDegraded;
+    }
+
+    private void TellLeaders(OtherStore store) =>
+        _leadersToTell.UnionWith(store.Audit.Led.All.Select(follower => follower.RegionId));
 
     private void Release(FollowerKey[] followers)
     {
@@ -231,6 +264,8 @@ internal sealed class StoreLiveness(
         // The epochs on which the peers here have been told to rely.
         public ulong GivenEpoch { get; set; }
         public ulong ReceivedEpoch { get; set; }
+
+        public bool IsDegraded { get; set; }
 
         public bool WasLost { get; set; }
 

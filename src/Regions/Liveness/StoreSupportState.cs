@@ -46,6 +46,7 @@ internal sealed class StoreSupportState(RaftConfig config, ulong incarnation)
             EchoedIncarnation = _otherIncarnation,
             EchoedSentAt = _otherSentAt,
             EchoedWallSentAt = _otherWallSentAt,
+            EchoDelay = (now - _heardAt).Ticks,
         };
         if (IsSilent)
             return heartbeat;

@@ -1,14 +1,21 @@
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
+using TiKvActors.Regions.Liveness;
 
 namespace TiKvActors.Regions.Peers;
 
-/// <summary>Transfers leadership to another voter: on request, before a shutdown, or after a disk error.</summary>
+/// <summary>
+/// Transfers leadership to another voter: on request, before a shutdown, away from a degraded node, or after a disk
+/// error.
+/// </summary>
 internal sealed class LeadershipTransfer(
     Replica replica,
     RaftNode raft,
     PeerRequestDispatcher requests,
+    PeerLiveness liveness,
     StoreTopology topology
 )
 {
@@ -33,10 +40,26 @@ internal sealed class LeadershipTransfer(
         || !HasSuccessor
         || (!raft.IsLeader && replica.Leader is not null && requests.Proposals.IsEmpty);
 
+    public bool NeedsTicks => !HasHandedOver || MustLeaveDegradedNode;
+
+    /// <summary>
+    /// True if this peer leads on a degraded node, and a healthy voter can take over. Otherwise a slow leader is better
+    /// than transfers that keep failing.
+    /// </summary>
+    private bool MustLeaveDegradedNode =>
+        liveness.DegradedBy is { } cause && Successors().Any(IsGoodSuccessor) && CanElectQuickly(cause);
+
     private bool HasSuccessor => replica.Region.Peers.Any(p => p.Id != replica.Self.Id && p.Role != PeerRole.Learner);
 
     public void Submit(TransferLeaderRequest request)
     {
+        if (liveness.IsDegraded(request.To.Id) && liveness.DegradedBy is null)
+        {
+            var reason = $"store {request.To.StoreId} is degraded, and leads no region until it has recovered";
+            replica.Reply(request, RegionErrors.Other(reason));
+            return;
+        }
+
         requests.Scheduler.ProposeMemoryLocks();
         var refusal = raft.TransferLeader(request.To.Id);
         replica.Reply(request, refusal == Refusal.None ? null : replica.ErrorOf(refusal, 0));
@@ -51,18 +74,17 @@ internal sealed class LeadershipTransfer(
     {
         IsHandingOver = true;
         _handOverTerm = raft.Term;
-        ContinueHandOver();
+        Tick();
     }
 
-    public void ContinueHandOver()
+    public void Tick()
     {
-        if (!IsHandingOver || !raft.IsLeader)
+        if (!raft.IsLeader || !(IsHandingOver || MustLeaveDegradedNode))
             return;
         requests.Proposer.ProposeOpenBatch();
         requests.Scheduler.ProposeMemoryLocks();
-        var candidates = raft
-            .Followers.Where(f => f is { IsLearner: false, RecentlyActive: true, State: ReplicationState.Replicate })
-            .OrderBy(f => f.MatchIndex + MaxHandOverLag < raft.CommittedIndex)
+        var candidates = Successors()
+            .OrderByDescending(IsGoodSuccessor)
             .ThenBy(f => HandOverRank(f.Id))
             .ThenByDescending(f => f.MatchIndex);
         foreach (var candidate in candidates)
@@ -72,6 +94,20 @@ internal sealed class LeadershipTransfer(
         }
     }
 
+    private IEnumerable<FollowerStatus> Successors() =>
+        raft.Followers.Where(f => f is { IsLearner: false, RecentlyActive: true, State: ReplicationState.Replicate });
+
+    private bool IsGoodSuccessor(FollowerStatus follower) =>
+        follower.MatchIndex + MaxHandOverLag >= raft.CommittedIndex && !liveness.IsDegraded(follower.Id);
+
+    /// <summary>Returns whether a majority can store its votes without delay.</summary>
+    private bool CanElectQuickly(HealthCause cause) =>
+        raft.IsMajority(id =>
+            id == raft.Id
+                ? cause != HealthCause.DiskWrites
+                : !liveness.IsDegraded(id) && raft.Followers.Any(f => f.Id == id && f.RecentlyActive)
+        );
+
     /// <summary>
     /// Keeps the leadership in its site, or else near it. If this peer was elected while its store was evicting
     /// leaders, the whole site may be stopping.
@@ -80,7 +116,7 @@ internal sealed class LeadershipTransfer(
     {
         if (RegionTransitions.FindPeer(replica.Region, peerId) is { StoreId: var id } && topology.IsRemote(id))
             return topology.RoundTripTo(id);
-        if (raft.Term == _handOverTerm)
+        if (!IsHandingOver || raft.Term == _handOverTerm)
             return TimeSpan.MinValue;
         return TimeSpan.MaxValue;
     }

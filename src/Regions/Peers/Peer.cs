@@ -75,10 +75,10 @@ internal sealed class Peer
         _sender = new RaftSender(Replica, Raft, OutgoingSnapshots, initial.Segments);
         Storage = new PeerStorage(Replica, Raft, _sender, initial);
         _backlog = new PeerBacklog(Raft, store.Pressure, Storage.Segments, store.RaftLogSpace);
-        Validator = new RequestValidator(Replica, Raft);
+        Validator = new RequestValidator(Replica, Raft, Liveness);
         Requests = new PeerRequestDispatcher(Replica, Raft, Validator, _sender, store, random);
         IncomingSnapshot = new IncomingSnapshot(Replica, Raft, Requests);
-        Transfer = new LeadershipTransfer(Replica, Raft, Requests, store.Topology);
+        Transfer = new LeadershipTransfer(Replica, Raft, Requests, Liveness, store.Topology);
         Removal = new StalePeerDetector(Replica, Raft, Requests);
         Split = new PeerSplit(Replica, Validator, Requests.Proposer);
         Merge = new PeerMerge(Replica, Raft, Validator, Requests.Proposer, Removal, initial.Merge);
@@ -320,7 +320,10 @@ internal sealed class Peer
             Math.Max(Raft.TruncatedIndex, Storage.Segments.IndexKeeping(Replica.Config.Raft.MaxCachedLogBytes))
         );
         var lagging = Raft.Followers.Where(f =>
-            f.State != ReplicationState.Replicate || f.SilentChecks >= 2 || f.MatchIndex < needed
+            f.State != ReplicationState.Replicate
+            || f.SilentChecks >= 2
+            || f.MatchIndex < needed
+            || Liveness.IsDegraded(f.Id)
         );
         return new()
         {
@@ -348,7 +351,7 @@ internal sealed class Peer
         Requests.Tick(now);
         ReleaseThrottled(now);
         Removal.CheckLeaderSilence(IncomingSnapshot.IsPulling);
-        Transfer.ContinueHandOver();
+        Transfer.Tick();
         if (IsLeader)
         {
             Membership.LeaveJointConfiguration();
@@ -373,7 +376,7 @@ internal sealed class Peer
             if (
                 Replica.State != PeerState.Normal
                 || Removal.NeedsTicks
-                || !Transfer.HasHandedOver
+                || Transfer.NeedsTicks
                 || Requests.NeedsTicks
                 || !Merge.IsIdle
                 || !Split.IsIdle

@@ -1,12 +1,14 @@
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
+using TiKvActors.Regions.Liveness;
 
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>Finds the region error, if any, for which a peer must refuse a request.</summary>
-internal sealed class RequestValidator(Replica replica, RaftNode raft)
+internal sealed class RequestValidator(Replica replica, RaftNode raft, PeerLiveness liveness)
 {
     /// <summary>The reason why the store accepts no more data; null if it does accept data.</summary>
     public string? DiskFull { get; set; }
@@ -23,11 +25,7 @@ internal sealed class RequestValidator(Replica replica, RaftNode raft)
             return RegionErrors.MismatchPeerId(peer.Id, replica.Self.Id);
         if (!replica.IsInitialized || replica.State != PeerState.Normal)
             return RegionErrors.RegionNotInitialized(replica.Region.Id);
-        if (
-            !raft.IsLeader
-            && !PeerReads.IsStaleRead(request)
-            && (replica.Leader is null || !PeerReads.IsReplicaRead(request))
-        )
+        if (!raft.IsLeader && !CanServeAsFollower(request))
             return replica.NotLeader();
         if (context.Term != 0 && raft.Term > context.Term + 1)
             return RegionErrors.StaleCommand(
@@ -45,6 +43,16 @@ internal sealed class RequestValidator(Replica replica, RaftNode raft)
         return DiskFull is { } reason && AddsData(request)
             ? RegionErrors.DiskFull(replica.Config.StoreId, reason)
             : null;
+    }
+
+    private bool CanServeAsFollower(RegionRequest request)
+    {
+        if (replica.Leader is null)
+            return PeerReads.IsStaleRead(request);
+        // On a degraded node the leader is faster, except that stale reads need neither network nor disk space.
+        if (PeerReads.IsStaleRead(request))
+            return liveness.DegradedBy is null or HealthCause.Network or HealthCause.DiskSpace;
+        return PeerReads.IsReplicaRead(request) && liveness.DegradedBy is null;
     }
 
     /// <summary>Checks again what may have changed in the region while the request waited.</summary>

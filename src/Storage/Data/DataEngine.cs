@@ -113,6 +113,12 @@ internal sealed partial class DataEngine : IDataEngine
 
     public PinnedSnapshots Pins { get; }
 
+    /// <summary>Monitors the gets and cursors that may wait for the disk.</summary>
+    public ReadWatchdog Reads { get; } = new();
+
+    /// <summary>How long the oldest running write or sync has taken so far; zero if none.</summary>
+    public TimeSpan Stall => _watch.OldestCall;
+
     /// <summary>
     /// Completes with the first write that fails or times out. From then on every write fails. The store has to close
     /// and reopen its engines and recover every peer.
@@ -304,6 +310,7 @@ internal sealed partial class DataEngine : IDataEngine
             return;
         _isClosed = true;
         _watch.Dispose();
+        Reads.Dispose();
         _watermark.Dispose();
         // Sync the log, so that even a power failure right after closing loses no writes.
         try

@@ -31,6 +31,9 @@ internal sealed class DataSnapshot : IDataSnapshot
 
     internal DataEngine Engine => _engine;
 
+    /// <summary>Null if the snapshot's reads never wait for the disk.</summary>
+    internal ReadWatchdog? Watchdog => _onlyMemory ? null : _engine.Reads;
+
     internal SnapshotReadOptions NewReadOptions() => new(_snapshot, _onlyMemory);
 
     /// <summary>Returns the value, or null if the key doesn't exist.</summary>
@@ -45,6 +48,7 @@ internal sealed class DataSnapshot : IDataSnapshot
         regionKey.CopyTo(key[prefix.Length..]);
         try
         {
+            using var read = Watchdog?.Enter();
             return _engine.Db.Get(key[..length], _engine.Handle(family), _options);
         }
         catch (RocksDbException e)

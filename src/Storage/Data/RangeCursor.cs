@@ -16,6 +16,7 @@ internal sealed unsafe class RangeCursor : IRangeCursor
     private readonly ColumnFamily _family;
     private readonly int _prefixBytes;
     private readonly SnapshotReadOptions _options;
+    private readonly ReadWatchdog? _watchdog;
     private Iterator? _iterator;
     private bool _isAtKey;
 
@@ -33,6 +34,7 @@ internal sealed unsafe class RangeCursor : IRangeCursor
     )
     {
         _engine = snapshot.Engine;
+        _watchdog = snapshot.Watchdog;
         _family = family;
         _prefixBytes = Keys.DataPrefix(family).Length;
         var from = Keys.Data(family, start);
@@ -73,16 +75,36 @@ internal sealed unsafe class RangeCursor : IRangeCursor
     private Iterator PositionedIterator =>
         Valid ? OpenIterator : throw new InvalidOperationException("the cursor is not at a key");
 
-    public void SeekToFirst() => NoteMove(OpenIterator.SeekToFirst());
+    public void SeekToFirst()
+    {
+        using var read = _watchdog?.Enter();
+        NoteMove(OpenIterator.SeekToFirst());
+    }
 
-    public void SeekToLast() => NoteMove(OpenIterator.SeekToLast());
+    public void SeekToLast()
+    {
+        using var read = _watchdog?.Enter();
+        NoteMove(OpenIterator.SeekToLast());
+    }
 
     /// <summary>Moves to the first key at or after the given one.</summary>
-    public void Seek(ReadOnlySpan<byte> regionKey) => NoteMove(OpenIterator.Seek(Keys.Data(_family, regionKey)));
+    public void Seek(ReadOnlySpan<byte> regionKey)
+    {
+        using var read = _watchdog?.Enter();
+        NoteMove(OpenIterator.Seek(Keys.Data(_family, regionKey)));
+    }
 
-    public void Next() => NoteMove(PositionedIterator.Next());
+    public void Next()
+    {
+        using var read = _watchdog?.Enter();
+        NoteMove(PositionedIterator.Next());
+    }
 
-    public void Prev() => NoteMove(PositionedIterator.Prev());
+    public void Prev()
+    {
+        using var read = _watchdog?.Enter();
+        NoteMove(PositionedIterator.Prev());
+    }
 
     public void Dispose()
     {

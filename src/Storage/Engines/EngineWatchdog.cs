@@ -24,6 +24,9 @@ internal sealed class EngineWatchdog : IDisposable
         _timer = time.CreateTimer(_ => CheckOldestCall(), null, limit / 4, limit / 4);
     }
 
+    /// <summary>The age of the oldest running call, or the time since <see cref="Restart"/>; zero if none.</summary>
+    public TimeSpan OldestCall => _started.Select(call => _time.GetElapsedTime(call.Value)).DefaultIfEmpty().Max();
+
     /// <returns>The number of the call, for <see cref="End"/>.</returns>
     public long Begin()
     {
@@ -45,14 +48,7 @@ internal sealed class EngineWatchdog : IDisposable
 
     private void CheckOldestCall()
     {
-        var oldest = TimeSpan.Zero;
-        foreach (var (_, started) in _started)
-        {
-            var age = _time.GetElapsedTime(started);
-            if (age > oldest)
-                oldest = age;
-        }
-
+        var oldest = OldestCall;
         if (oldest >= _limit)
             _stuck(oldest);
     }

@@ -26,8 +26,6 @@ internal sealed class GroupCommit : IDisposable
     private readonly Thread _thread;
     private readonly ITimer _watch;
     private readonly object _gate = new();
-    private readonly SlowScore _slowScore = new();
-    private readonly long _origin;
     private Batch _filling = new();
     private Batch? _spare;
     private Batch? _committing;
@@ -50,7 +48,6 @@ internal sealed class GroupCommit : IDisposable
         _failed = failed;
         _time = time;
         _writeTimeout = writeTimeout;
-        _origin = time.GetTimestamp();
         _thread = new Thread(Run) { IsBackground = true, Name = name };
         _thread.Start();
         var period = writeTimeout / 4;
@@ -63,15 +60,6 @@ internal sealed class GroupCommit : IDisposable
         {
             lock (_gate)
                 return _counters;
-        }
-    }
-
-    public int SlowScore
-    {
-        get
-        {
-            lock (_gate)
-                return _slowScore.At(_time.GetElapsedTime(_origin));
         }
     }
 
@@ -227,7 +215,6 @@ internal sealed class GroupCommit : IDisposable
                 return false;
             _committing = null;
             _counters = _counters.Add(batch.Requests, batch.Events, batch.Bytes);
-            _slowScore.Record(_time.GetElapsedTime(batch.StartedAt), _time.GetElapsedTime(_origin));
             done = batch.Done;
             ended = batch.Ended;
             _spare = batch.Reset(KeptBatchBytes);

@@ -105,8 +105,6 @@ internal sealed partial class JournalEngine
             Syncs = Counters.ReadTickers("rocksdb.wal.synced")[0],
         };
 
-    public int SlowScore => _commits.SlowScore;
-
     /// <inheritdoc cref="GroupCommit.Stall"/>
     public TimeSpan Stall => _commits.Stall;
 

@@ -20,6 +20,7 @@ namespace TiKvActors.Storage.Stores;
 /// *.mark     for each engine, the number of its last sync (SyncWatermark)
 /// *.manifest for each engine, the durable length of its MANIFEST (ManifestTruncationDetector)
 /// witness    how far the journals of other nodes have come (ObservedPositionsFile)
+/// probe      one block that is written and read to measure the disk (DiskProbe)
 /// stale      only in a directory that must not be used again: the reason, as text
 /// staging/   SST files of snapshots and imports (Staging)
 /// </code>

@@ -1,3 +1,4 @@
+using TiKvActors.Cluster.Diagnosis;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.WebConsole.Components;
@@ -34,6 +35,8 @@ internal static class HealthLabels
     {
         if (node.Error.Length > 0)
             return (StatusColor.Bad, "No response");
+        if (node.Slowdown is { IsDegraded: var isDegraded, Cause: var cause })
+            return (StatusColor.Warning, $"{(isDegraded ? "Degraded" : "Slow")}: {SlowNodeChecks.NameOf(cause)}");
         if (node.Problems.Count > 0)
             return (StatusColor.Warning, "Has problems");
         return (StatusColor.Good, "Up");
@@ -47,6 +50,7 @@ internal static class HealthLabels
         {
             StoreCondition.Up when node is { Error.Length: > 0 } => Of(node),
             StoreCondition.Up when store.Damage.Length > 0 => (StatusColor.Bad, "Damaged"),
+            StoreCondition.Up when node is { Slowdown: not null } => Of(node),
             StoreCondition.Up => (StatusColor.Good, "Up"),
             StoreCondition.Removing => (StatusColor.Warning, "Removing"),
             _ => (StatusColor.Bad, $"{store.Condition}"),

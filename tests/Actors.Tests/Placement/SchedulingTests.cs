@@ -37,25 +37,6 @@ public sealed class SchedulingTests
     }
 
     /// <summary>A probe that is dated one second back looks like a slow round trip.</summary>
-    [Fact]
-    [Trait("Tier", "Full")]
-    public async Task Slow_round_trips_to_another_store_raise_the_slow_score()
-    {
-        await using var cluster = await TestCluster.StartAsync(2);
-        var services = cluster.Node(1).Tikv.Store!;
-        await Eventually.TrueAsync(
-            () =>
-            {
-                foreach (
-                    var link in cluster.Nodes.Select(n => services.Transport.FindLink(n.StoreId)).OfType<IActorRef>()
-                )
-                    link.Tell(new StoreLink.Probe(services.Context.Now - TimeSpan.FromSeconds(1)));
-                return cluster.Node(1).Tikv.Health!.SlowScore > 1;
-            },
-            "the slow score rises"
-        );
-    }
-
     [Theory]
     [Trait("Tier", "Full")]
     [InlineData(true)]

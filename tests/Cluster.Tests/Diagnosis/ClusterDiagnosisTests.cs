@@ -48,6 +48,20 @@ public class ClusterDiagnosisTests
         Assert.Equal(["settings"], _report.SkippedChecks);
     }
 
+    [Theory]
+    [InlineData(true, "Node n2 (store 2) is degraded: disk reads took 2.2 s.")]
+    [InlineData(false, "Node n2 (store 2) is slow: disk reads took 2.2 s.")]
+    public void Slow_node_is_named_with_its_cause(bool isDegraded, string expected)
+    {
+        _report.Nodes[1].Slowdown = new Slowdown
+        {
+            Cause = HealthCause.DiskReads,
+            DelayMillis = 2210,
+            IsDegraded = isDegraded,
+        };
+        Assert.Equal(expected, Single(Severity.Warning, "disks").Problem);
+    }
+
     [Fact]
     public void Report_says_what_the_loss_of_nodes_and_of_each_site_would_stop()
     {

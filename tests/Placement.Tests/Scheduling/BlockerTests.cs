@@ -35,15 +35,6 @@ public sealed class BlockerTests
     }
 
     [Fact]
-    public void Slow_store_loses_its_leaders_while_another_store_is_down()
-    {
-        var cluster = WithoutStore3("region 1 2 3 times=6", 40);
-        Add(cluster, "evict-slow-store");
-        cluster.Set(1, new StoreStats { StoreId = 1, SlowScore = 90 });
-        Assert.Equal("2:6", cluster.Run(_minute).Leaders);
-    }
-
-    [Fact]
     public void Busy_leaders_move_while_another_store_is_down()
     {
         var cluster = WithoutStore3("region 1 2 3 reads=30 times=2", 40);
@@ -146,15 +137,6 @@ public sealed class BlockerTests
             "it moves nothing, because leader-schedule-limit is 0",
             Finding(cluster.Run(_minute), "evict-leader")
         );
-    }
-
-    [Fact]
-    public void Two_slow_stores_are_not_called_none()
-    {
-        var cluster = new SimulatedCluster($"{ThreeStores}region 1 2 3", null, "evict-slow-store");
-        cluster.Set(1, new StoreStats { StoreId = 1, SlowScore = 90 });
-        cluster.Set(2, new StoreStats { StoreId = 2, SlowScore = 90 });
-        Assert.StartsWith("stores 1, 2 are slow", Finding(cluster.Run(_minute), "evict-slow-store"));
     }
 
     [Fact]

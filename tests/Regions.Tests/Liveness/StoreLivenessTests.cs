@@ -59,8 +59,8 @@ public sealed class StoreLivenessTests
         var sentAt = _stores.Now;
         // The clock of store 2 is hours ahead, and the response is slow.
         var receivedAt = TimeSpan.FromHours(5);
-        _stores[2].Receive(1, _stores[1].HeartbeatTo(2, sentAt)!, receivedAt);
-        _stores[1].Receive(2, _stores[2].HeartbeatTo(1, receivedAt)!, sentAt + TimeSpan.FromMilliseconds(500));
+        _stores[2].Receive(1, _stores[1].HeartbeatTo(2, sentAt), receivedAt);
+        _stores[1].Receive(2, _stores[2].HeartbeatTo(1, receivedAt), sentAt + TimeSpan.FromMilliseconds(500));
         var until = sentAt + TimeSpan.FromMilliseconds(900);
         Assert.Equal(new LivenessSupport(_epoch, until, until.Ticks), Support);
 
@@ -128,24 +128,11 @@ public sealed class StoreLivenessTests
     [Fact]
     public void Overtaken_heartbeat_is_ignored()
     {
-        var late = _stores[2].HeartbeatTo(1, _stores.Now)!;
+        var late = _stores[2].HeartbeatTo(1, _stores.Now);
         _stores.Tick(4);
         var support = Support;
         _stores[1].Receive(2, late, _stores.Now);
         Assert.Equal(support, Support);
-    }
-
-    [Fact]
-    public void Store_whose_disk_stalls_loses_its_support_until_the_write_ends()
-    {
-        _stores.Stalls[1] = 2.9 * _config.ElectionTimeout;
-        _stores.Tick(20);
-        Assert.True(HasLease);
-        _stores.Stalls[1] = 3 * _config.ElectionTimeout;
-        AwaitEndOfPromise(maxTicks: 10);
-        _stores.Stalls.Clear();
-        _stores.Tick(5);
-        Assert.Equal(1, _stores[2].SupportedStores);
     }
 
     [Fact]

@@ -18,9 +18,6 @@ internal sealed class TestStores(RaftConfig config)
     /// <summary>The stores that get neither ticks nor heartbeats.</summary>
     public HashSet<ulong> Paused { get; } = [];
 
-    /// <summary>How long the current write of each store has taken.</summary>
-    public Dictionary<ulong, TimeSpan> Stalls { get; } = [];
-
     /// <summary>How far the wall clock of each store is ahead of its monotonic clock.</summary>
     public Dictionary<ulong, TimeSpan> WallOffsets { get; } = [];
 
@@ -38,8 +35,7 @@ internal sealed class TestStores(RaftConfig config)
 
     public void Send(ulong from, ulong to)
     {
-        if (this[from].HeartbeatTo(to, Now) is not { } heartbeat)
-            return;
+        var heartbeat = this[from].HeartbeatTo(to, Now);
         Sent.Add((from, to, heartbeat));
         if (!IsCut(from, to) && !Paused.Contains(to))
             this[to].Receive(from, heartbeat, Now);
@@ -55,7 +51,7 @@ internal sealed class TestStores(RaftConfig config)
             var running = _stores.Keys.Except(Paused).ToList();
             foreach (var from in running)
             {
-                foreach (var to in this[from].TakeDueHeartbeats(Stalls.GetValueOrDefault(from)))
+                foreach (var to in this[from].TakeDueHeartbeats())
                     Send(from, to);
             }
 

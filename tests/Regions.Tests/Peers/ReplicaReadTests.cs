@@ -1,3 +1,4 @@
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
 using static TiKvActors.Support.Requests;
 
@@ -20,6 +21,17 @@ public sealed class ReplicaReadTests
             _cluster.Submit(follower, get);
             Assert.Equal(value, get.Outcome.Result);
         }
+    }
+
+    [Fact]
+    public void Follower_on_a_degraded_node_refers_to_its_leader()
+    {
+        var leader = _cluster.Elect();
+        var follower = Followers(leader)[0];
+        _cluster.Liveness[follower.StoreId].SetHealth(new HealthReport { DegradedBy = HealthCause.DiskReads });
+        var get = GetFrom(follower);
+        _cluster.Submit(follower, get);
+        Assert.Equal(leader.Peer.Self, get.Outcome.Error!.NotLeader.Leader);
     }
 
     [Fact]

@@ -30,6 +30,9 @@ internal sealed class SimJournal
         _snapshots = store.NewMailbox();
     }
 
+    /// <summary>When the current write began; null if none.</summary>
+    public TimeSpan? WritingSince { get; private set; }
+
     /// <param name="write">
     /// Changes the content of the disk. It is called when the batch of this write becomes durable.
     /// </param>
@@ -92,6 +95,7 @@ internal sealed class SimJournal
             return;
         _writing = [.. _waiting];
         _waiting.Clear();
+        WritingSince = _store.World.Now;
         _store.Outside(_store.DiskLatency, Commit);
         if (_writing.Count > 1)
             _store.World.Coverage.Count("journal: batches of several writes");
@@ -106,6 +110,7 @@ internal sealed class SimJournal
             return;
         var written = _writing;
         _writing = [];
+        WritingSince = null;
         foreach (var (write, _) in written)
             write(_disk);
         _settled += written.Count;

@@ -102,6 +102,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     public StoreLiveness Liveness { get; private set; } = null!;
 
+    public SimHealth Health { get; private set; } = null!;
+
     public PeerWatchdog<Peer> PeerWatchdog { get; private set; } = null!;
 
     public MonotonicClock Clock { get; private set; } = null!;
@@ -120,13 +122,18 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     public double ApplierSlowness { get; set; } = 1;
 
-    /// <summary>The disk finishes no write that begins during this time, until it has passed.</summary>
-    public (TimeSpan From, TimeSpan Until) DiskStall { get; set; }
+    /// <summary>The disk finishes no new write before this time.</summary>
+    public TimeSpan DiskStallsUntil { get; set; }
+
+    /// <summary>The time that is added to each sync of the journal.</summary>
+    public TimeSpan SyncDelay { get; set; }
+
+    public TimeSpan? ReadsHangSince { get; private set; }
 
     public TimeSpan DiskLatency =>
-        World.Now < DiskStall.Until
-            ? DiskStall.Until - World.Now
-            : World.Between(TimeSpan.Zero, Cluster.Timeout / 40) * DiskSlowness;
+        World.Now < DiskStallsUntil
+            ? DiskStallsUntil - World.Now
+            : SyncDelay + (World.Between(TimeSpan.Zero, Cluster.Timeout / 40) * DiskSlowness);
 
     /// <summary>
     /// The delay before messages that are sent now leave the process: the rest of a pause in the middle of a step, or
@@ -214,6 +221,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             Progress,
             Counters
         );
+        Health = new SimHealth(this);
+        Health.Start();
         PeerWatchdog = new PeerWatchdog<Peer>(threads: 1, Cluster.Raft.ElectionTimeoutTicks);
         _reports = new RegionHeartbeatSchedule(Counters.Leaderships, SendReport);
         _safeTimestamps = new SafeTsAdvancer(
@@ -340,6 +349,16 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             mailbox.Wake();
     }
 
+    public void HangReads(bool hang)
+    {
+        ReadsHangSince = hang ? World.Now : null;
+        foreach (var readers in new[] { _points, _scans })
+        {
+            readers.IsHung = hang;
+            readers.Wake();
+        }
+    }
+
     // ---- time and mailboxes
 
     public Mailbox NewMailbox(Func<double>? slowness = null)
@@ -420,8 +439,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             World.Coverage.Count("overload: leaders are full");
         if (pressure.AreFollowersFull)
             World.Coverage.Count("overload: followers are full");
-        var stall = World.Now < DiskStall.Until ? World.Now - DiskStall.From : TimeSpan.Zero;
-        foreach (var to in Liveness.TakeDueHeartbeats(stall))
+        Liveness.SetHealth(Health.Node.Report);
+        foreach (var to in Liveness.TakeDueHeartbeats())
             Cluster.Network.SendRaft(this, to, []);
         if (!Ticks.Advance(Now))
             return;
@@ -686,14 +705,15 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             _peers!.Deliver(message);
     }
 
-    public void OnRaftBatch(ulong from, StoreHeartbeat? heartbeat, List<RaftMessage> batch)
+    public void OnRaftBatch(ulong from, StoreHeartbeat heartbeat, List<RaftMessage> batch)
     {
         _mailbox.Post(() =>
         {
             if (!_isServing)
                 return;
-            if (heartbeat is not null)
-                Liveness.Receive(from, heartbeat, Now);
+            var roundTrip = Liveness.Receive(from, heartbeat, Now);
+            if (roundTrip is not null)
+                Health.Node.Receive($"{from}", heartbeat.Health, roundTrip.Value, Now);
             if (heartbeat is { Released.Followers.Count: > 0 })
                 World.Coverage.Count("leases: followers released");
             foreach (var message in batch)

@@ -34,7 +34,8 @@ internal sealed class StoreCluster
             MaxPendingBytes = world.Pick([1000L, 1 << 20]),
             MaxApplyingBytes = world.Pick([1L, 600, 1 << 20]),
             MaxPendingReads = world.Pick([2, 1000]),
-            PreVote = !world.Chance(0.1),
+            // Real nodes always use pre-vote. Without it, candidates on slow disks keep splitting the vote.
+            PreVote = !world.Chance(0.1) || profile.HasSlowDisks,
             MaxDeferredBytes = world.Pick([0L, 400, 1 << 20, 1 << 20]),
         };
         var tick = Raft.TickInterval;

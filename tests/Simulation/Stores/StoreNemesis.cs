@@ -212,7 +212,7 @@ internal sealed class StoreNemesis
         if (AnyLive() is not { } store)
             return;
         Count("stalled disk");
-        store.DiskStall = (_world.Now, _world.Now + _world.Between(_timeout * 2, _timeout * 7));
+        store.DiskStallsUntil = _world.Now + _world.Between(_timeout * 2, _timeout * 7);
     }
 
     /// <summary>

@@ -35,7 +35,7 @@ internal sealed class StoreNetwork(StoreCluster cluster)
     {
         var id = from.Id;
         var heartbeat = from.Liveness.HeartbeatTo(to, from.Now);
-        RegionMessages += batch.Count + (heartbeat?.Promised?.Followers.Count ?? 0);
+        RegionMessages += batch.Count + (heartbeat.Promised?.Followers.Count ?? 0);
         if (
             LateSnapshot is { } late
             && batch.Exists(m => m.RegionId == late.RegionId && m.Message?.MsgType == MessageType.MsgSnapshot)

@@ -52,6 +52,8 @@ internal static class StoreProbes
         "fault: removal of a peer during a split",
         "fault: slow applier",
         "fault: stalled disk",
+        "health: degraded",
+        "health: recovered",
         "fault: slow disk",
         "fault: split during a snapshot",
         "hand-overs done",

@@ -55,6 +55,9 @@ internal sealed record StoreProfile
     /// <summary>Whether the run has a <see cref="WatchRun"/>.</summary>
     public bool HasWatchers { get; init; }
 
+    /// <summary>Whether the faults are followed by a <see cref="SlowDiskRun"/>.</summary>
+    public bool HasSlowDisks { get; init; }
+
     public bool HasFeeds => HasWatchers || HasIngestions;
 
     /// <summary>Whether the stores are in <see cref="SimSites"/>, along which the network is partitioned.</summary>
@@ -123,6 +126,14 @@ internal sealed record StoreProfile
             SplitBytes = 60,
             SplitWeight = 1,
             GetShare = 0.2,
+        },
+        new()
+        {
+            Name = "stores-slow-disks",
+            NeedsName = true,
+            HasSlowDisks = true,
+            DiskWeight = 8,
+            MembershipWeight = 1,
         },
         new()
         {

@@ -93,6 +93,8 @@ internal sealed class StoreSimulation
     private void Recover()
     {
         _nemesis.HealEverything();
+        if (_profile.HasSlowDisks)
+            new SlowDiskRun(_cluster, RunUntil).Run();
         var before = _cluster.Clients.Select(c => c.Completed).ToList();
         RunUntil("every client completes an operation", () =>
             _cluster.Clients.Zip(before).All(c => c.First.Completed > c.Second)

@@ -2,6 +2,7 @@ using System.Text.Json;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Client.Watches;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Client.Locks;
 
@@ -126,7 +127,7 @@ internal sealed partial class DistributedLockStore(
         var began = options.TimeProvider.GetTimestamp();
         using var changes = new ChangeSignal(client, KeyRange.Key(_key), options.TimeProvider);
         var untilExpiry = TimeSpan.Zero;
-        for (var pause = _firstPause; ; pause = Min(pause * 2, _longestPause))
+        for (var pause = _firstPause; ; pause = Durations.Min(pause * 2, _longestPause))
         {
             try
             {
@@ -149,19 +150,18 @@ internal sealed partial class DistributedLockStore(
 
             if (Remaining() is { Ticks: > 0 } left)
                 await changes
-                    .WaitAsync(Min(pause, left), Min(untilExpiry, left), cancellationToken)
+                    .WaitAsync(Durations.Min(pause, left), Durations.Min(untilExpiry, left), cancellationToken)
                     .ConfigureAwait(false);
         }
 
         DistributedLockState StepAndNoteExpiry(DistributedLockState record, long token, DateTimeOffset now)
         {
             var after = step(record, token, now);
-            untilExpiry = Min(after.NextExpiry(now) - now, options.LeaseDuration) + _firstPause;
+            untilExpiry = Durations.Min(after.NextExpiry(now) - now, options.LeaseDuration) + _firstPause;
             return after;
         }
 
         TimeSpan Remaining() => timeout - options.TimeProvider.GetElapsedTime(began);
-        static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
     }
 
     /// <returns>The lease that the step has given to the holder; null if it has given none.</returns>

@@ -320,7 +320,7 @@ internal sealed class KvService(
             }
 
             if (batch.HealthFeedback is null && Environment.TickCount64 >= nextHealth)
-                batch.HealthFeedback = actors.Node.Health;
+                batch.HealthFeedback = actors.Node.HealthFeedback;
             if (batch.HealthFeedback is not null)
                 nextHealth = Environment.TickCount64 + (long)_healthInterval.TotalMilliseconds;
             return responses.WriteAsync(batch);

@@ -1,0 +1,47 @@
+using static TiKvActors.Protocol.Common.Durations;
+
+namespace TiKvActors.Regions.Health;
+
+/// <summary>
+/// Tracks the delays of one resource, such as a disk or a link. A leaky bucket adds up the time that they cost, so it
+/// fills quickly if the resource hangs, and slowly if it stutters. Not thread-safe.
+/// </summary>
+internal sealed class DelayTracker(HealthConfig config)
+{
+    private readonly Queue<(TimeSpan At, TimeSpan Delay)> _recent = new();
+    private TimeSpan _lostTime;
+    private TimeSpan _sinceLastLoss = config.MaxLossPerSample;
+
+    /// <summary>The longest delay within <see cref="HealthConfig.Window"/>.</summary>
+    public TimeSpan Peak { get; private set; }
+
+    /// <summary>For how long every delay has been at least <see cref="HealthConfig.MinDelay"/>.</summary>
+    public TimeSpan SlowFor { get; private set; }
+
+    public bool HasLostTooMuch => _lostTime >= config.MaxLostTime && Peak >= config.MinDelay;
+
+    /// <summary>Above the threshold, so that links that stutter at different moments can all be beyond it.</summary>
+    private TimeSpan Capacity => config.MaxLostTime + config.MaxLossPerSample;
+
+    /// <param name="baseline">The delay with which this one is compared; null if it must not count.</param>
+    /// <param name="elapsed">The time since the last sample.</param>
+    public void Add(TimeSpan delay, TimeSpan? baseline, TimeSpan elapsed, TimeSpan now)
+    {
+        _recent.Enqueue((now, delay));
+        while (now - _recent.Peek().At > config.Window)
+            _recent.Dequeue();
+        Peak = _recent.Max(sample => sample.Delay);
+
+        var isSlow = delay >= config.MinDelay;
+        var counted = Min(elapsed, config.MaxLossPerSample);
+        SlowFor = isSlow ? SlowFor + counted : TimeSpan.Zero;
+        _lostTime -= Min(_lostTime, counted * HealthConfig.ToleratedShare);
+        _sinceLastLoss = Min(_sinceLastLoss + elapsed, config.MaxLossPerSample);
+        if (isSlow && delay >= baseline * HealthConfig.PeerFactor)
+        {
+            // Several samples may see the same operation, whose time must count only once.
+            _lostTime = Min(_lostTime + Min(delay, _sinceLastLoss), Capacity);
+            _sinceLastLoss = TimeSpan.Zero;
+        }
+    }
+}

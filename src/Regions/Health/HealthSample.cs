@@ -1,0 +1,18 @@
+namespace TiKvActors.Regions.Health;
+
+/// <summary>What a node measures about itself once in each <see cref="HealthConfig.SampleInterval"/>.</summary>
+internal readonly record struct HealthSample
+{
+    public DiskDelays Writes { get; init; }
+
+    public DiskDelays Reads { get; init; }
+
+    public bool IsDiskFull { get; init; }
+
+    /// <summary>The share of its cores that the process has used since the last sample, from 0 to 1.</summary>
+    public double CpuUsage { get; init; }
+}
+
+/// <param name="Probe">How long the last probe took, or the current one so far, whichever is longer.</param>
+/// <param name="Stall">The age of the engines' oldest operation in progress.</param>
+internal readonly record struct DiskDelays(TimeSpan Probe, TimeSpan Stall);

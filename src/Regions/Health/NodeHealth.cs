@@ -1,0 +1,233 @@
+using TiKvActors.Protocol;
+using static TiKvActors.Protocol.Common.Durations;
+
+namespace TiKvActors.Regions.Health;
+
+/// <summary>
+/// Decides whether this node is degraded, that is, much slower than its peers (docs/internals/health.md). Safety never
+/// depends on the verdict. Deterministic and thread-safe. All callers pass the same monotonic clock. The comparison
+/// with peers follows IASO (Panda et al., 2019). Compare TiKV's components/health_controller.
+/// </summary>
+internal sealed class NodeHealth(HealthConfig config)
+{
+    /// <summary>A process that uses this share of its cores is busy rather than starved.</summary>
+    private const double BusyCpuUsage = 0.25;
+
+    /// <summary>One slow link doesn't show at which of its ends the fault is.</summary>
+    private const int MinLinks = 2;
+
+    private static readonly HealthCause[] _causes = Enum.GetValues<HealthCause>();
+    private static readonly HealthCause[] _diskCauses = [HealthCause.DiskWrites, HealthCause.DiskReads];
+
+    /// <summary>A full disk counts as one that delays writes indefinitely.</summary>
+    private static readonly TimeSpan _fullDiskDelay = TimeSpan.FromDays(1);
+
+    private readonly Lock _gate = new();
+    private readonly Dictionary<string, OtherNode> _others = [];
+    private readonly DelayTracker _cpu = new(config);
+    private readonly DelayTracker _writes = new(config);
+    private readonly DelayTracker _reads = new(config);
+    private readonly DelayTracker _space = new(config);
+    private TimeSpan? _sampledAt;
+    private TimeSpan _sinceProbe;
+    private TimeSpan _probation;
+    private TimeSpan? _degradedUntil;
+    private volatile Slowdown? _slowdown;
+    private volatile HealthReport? _report;
+
+    public HealthConfig Config => config;
+
+    /// <summary>Why the node is degraded; null if it isn't.</summary>
+    public Slowdown? Verdict => _slowdown is { IsDegraded: true } verdict ? verdict : null;
+
+    /// <summary>The <see cref="Verdict"/>, or else a slow disk although no other node is faster; null if none.</summary>
+    public Slowdown? Slowdown => _slowdown;
+
+    /// <summary>The verdict on TiKV's scale from 1 to 100. PD and clients avoid a store from 80 on.</summary>
+    public int SlowScore => Verdict is null ? 1 : 100;
+
+    /// <summary>The report for the node's heartbeats; null if there is nothing to report.</summary>
+    public HealthReport? Report => _report;
+
+    /// <summary>Records a heartbeat of another node's store or meta group member.</summary>
+    /// <param name="roundTrip">The round trip that the heartbeat has completed.</param>
+    public void Receive(string node, HealthReport? report, TimeSpan roundTrip, TimeSpan now)
+    {
+        lock (_gate)
+        {
+            if (!_others.TryGetValue(node, out var other))
+            {
+                other = new OtherNode(config);
+                _others.Add(node, other);
+            }
+
+            other.Receive(report, roundTrip, now);
+        }
+    }
+
+    /// <summary>
+    /// Updates the verdict. Call it <see cref="HealthConfig.SampleInterval"/> after the last call: any further time
+    /// counts as a wait for the CPU.
+    /// </summary>
+    /// <returns>True if the caller should probe the disk now, unless a probe is running.</returns>
+    public bool Sample(HealthSample sample, TimeSpan now)
+    {
+        lock (_gate)
+        {
+            var elapsed = now - _sampledAt ?? config.SampleInterval;
+            _sampledAt = now;
+            ForgetSilentNodes(now);
+            Track(sample, elapsed, now);
+            _slowdown = Judge(now) ?? FindSlowDisk();
+            _report = BuildReport();
+
+            _sinceProbe += elapsed;
+            if (_sinceProbe < config.IdleProbeInterval && !IsAnyDiskSuspect(sample))
+                return false;
+            _sinceProbe = TimeSpan.Zero;
+            return true;
+        }
+    }
+
+    private void ForgetSilentNodes(TimeSpan now)
+    {
+        foreach (var (node, other) in _others)
+        {
+            if (now - other.HeardAt > config.Window)
+                _others.Remove(node);
+        }
+    }
+
+    private void Track(HealthSample sample, TimeSpan elapsed, TimeSpan now)
+    {
+        // Moving the leaders of a busy node would only move its load.
+        var cpuBaseline = sample.CpuUsage < BusyCpuUsage ? PeerDelay(HealthCause.Cpu) : null;
+        _cpu.Add(Max(elapsed - config.SampleInterval, TimeSpan.Zero), cpuBaseline, elapsed, now);
+        _writes.Add(DelayOf(sample.Writes), Baseline(HealthCause.DiskWrites), elapsed, now);
+        _reads.Add(DelayOf(sample.Reads), Baseline(HealthCause.DiskReads), elapsed, now);
+        _space.Add(sample.IsDiskFull ? _fullDiskDelay : TimeSpan.Zero, Baseline(HealthCause.DiskSpace), elapsed, now);
+        var networkBaseline = Baseline(HealthCause.Network);
+        foreach (var other in _others.Values)
+            other.Link.Add(other.TakeLinkDelay(elapsed), networkBaseline, elapsed, now);
+    }
+
+    private TimeSpan DelayOf(DiskDelays disk) =>
+        disk.Stall >= config.MinStall ? Max(disk.Stall, disk.Probe) : disk.Probe;
+
+    /// <summary>A wait for the CPU prolongs all other measurements, so these must exceed it as well.</summary>
+    private TimeSpan? Baseline(HealthCause cause) => PeerDelay(cause) is { } delay ? Max(delay, _cpu.Peak) : null;
+
+    /// <summary>Returns the upper median of the delays of the healthy peers; null if there are none.</summary>
+    private TimeSpan? PeerDelay(HealthCause cause)
+    {
+        var delays = _others.Values.Where(o => !o.IsDegraded).Select(o => o.DelayOf(cause)).Order().ToList();
+        return delays.Count == 0 ? null : delays[delays.Count / 2];
+    }
+
+    /// <summary>The node's network is as good as its best link. Returns null if there are too few links.</summary>
+    private DelayTracker? TrackerOf(HealthCause cause) =>
+        cause switch
+        {
+            HealthCause.Cpu => _cpu,
+            HealthCause.DiskWrites => _writes,
+            HealthCause.DiskReads => _reads,
+            HealthCause.DiskSpace => _space,
+            _ when _others.Count < MinLinks => null,
+            _ => _others.Values.Select(o => o.Link).MinBy(link => (link.HasLostTooMuch, link.Peak)),
+        };
+
+    private Slowdown? Judge(TimeSpan now)
+    {
+        foreach (var cause in _causes)
+        {
+            if (TrackerOf(cause) is not { HasLostTooMuch: true })
+                continue;
+            if (Verdict is null)
+                _probation = NextProbation(now);
+            _degradedUntil = now + _probation;
+            return Describe(cause, isDegraded: true);
+        }
+
+        return now < _degradedUntil ? Verdict : null;
+    }
+
+    /// <summary>A node that is slow only while it leads must not take its leaders back every few seconds.</summary>
+    private TimeSpan NextProbation(TimeSpan now)
+    {
+        var hasRelapsed = now - _degradedUntil < config.RelapseTime;
+        return hasRelapsed ? Min(_probation * 2, config.MaxProbation) : config.MinProbation;
+    }
+
+    private Slowdown? FindSlowDisk()
+    {
+        foreach (var cause in _diskCauses)
+        {
+            var disk = TrackerOf(cause)!;
+            if (disk.SlowFor >= config.SlowDiskTime && disk.Peak >= config.MinStall)
+                return Describe(cause, isDegraded: false);
+        }
+
+        return null;
+    }
+
+    private Slowdown Describe(HealthCause cause, bool isDegraded) =>
+        new()
+        {
+            Cause = cause,
+            DelayMillis = PeakMillis(cause),
+            IsDegraded = isDegraded,
+        };
+
+    private HealthReport? BuildReport()
+    {
+        var report = new HealthReport { DelayMillis = { _causes.Select(PeakMillis) } };
+        if (Verdict is { } verdict)
+            report.DegradedBy = verdict.Cause;
+        var hasDelays = report.DelayMillis.Max() >= config.MinReportedDelay.TotalMilliseconds;
+        return report.HasDegradedBy || hasDelays ? report : null;
+    }
+
+    private uint PeakMillis(HealthCause cause) => (uint)(TrackerOf(cause)?.Peak.TotalMilliseconds ?? 0);
+
+    /// <summary>While one disk is suspect, all nodes probe theirs. Otherwise an idle node would seem fast.</summary>
+    private bool IsAnyDiskSuspect(HealthSample sample) =>
+        Max(sample.Writes.Stall, sample.Reads.Stall) >= config.MinDelay / 2
+        || Max(_writes.Peak, _reads.Peak) >= config.MinReportedDelay
+        || _others.Values.Any(other => _diskCauses.Max(other.DelayOf) >= config.MinDelay);
+
+    private sealed class OtherNode(HealthConfig config)
+    {
+        /// <summary>The base round trip grows at this rate until it meets a measurement, as routes change.</summary>
+        private const double BaseGrowth = 0.001;
+
+        private HealthReport? _report;
+        private TimeSpan _baseRoundTrip = config.MaxBaseRoundTrip;
+        private TimeSpan _linkDelay;
+
+        public DelayTracker Link { get; } = new(config);
+
+        public TimeSpan HeardAt { get; private set; }
+
+        public bool IsDegraded => _report is { HasDegradedBy: true };
+
+        public TimeSpan DelayOf(HealthCause cause) =>
+            TimeSpan.FromMilliseconds(_report?.DelayMillis.ElementAtOrDefault((int)cause) ?? 0);
+
+        public void Receive(HealthReport? report, TimeSpan roundTrip, TimeSpan now)
+        {
+            _report = report;
+            HeardAt = now;
+            _baseRoundTrip = Min(_baseRoundTrip, roundTrip);
+            _linkDelay = Max(_linkDelay, roundTrip - _baseRoundTrip);
+        }
+
+        /// <summary>Returns the most by which a round trip has exceeded the base since the last call.</summary>
+        public TimeSpan TakeLinkDelay(TimeSpan elapsed)
+        {
+            var delay = _linkDelay;
+            _linkDelay = TimeSpan.Zero;
+            _baseRoundTrip = Min(_baseRoundTrip + (elapsed * BaseGrowth), config.MaxBaseRoundTrip);
+            return delay;
+        }
+    }
+}

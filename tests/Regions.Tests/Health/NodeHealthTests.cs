@@ -1,0 +1,177 @@
+using TiKvActors.Protocol;
+using TiKvActors.Regions.Health;
+
+namespace TiKvActors.Regions.Tests.Health;
+
+public class NodeHealthTests
+{
+    private static readonly HealthConfig _config = new(Seconds(1));
+
+    private readonly List<Node> _nodes = [new("a"), new("b"), new("c")];
+    private Func<Node, Node, double> _roundTrip = (_, _) => 0.001;
+    private TimeSpan _now;
+
+    public NodeHealthTests() => Run(1);
+
+    private Node A => _nodes[0];
+
+    private Node B => _nodes[1];
+
+    private string Verdicts =>
+        string.Join(", ", _nodes.Where(n => n.Health.Verdict is not null).Select(n => $"{n.Name}: {n.Cause}"));
+
+    [Theory]
+    [InlineData(0.1, "")]
+    [InlineData(0.2, "a: DiskWrites")]
+    [InlineData(5, "a: DiskWrites")]
+    public void Node_with_slow_syncs_is_degraded_within_two_seconds(double sync, string expected)
+    {
+        A.Sample = Syncs(sync);
+        Assert.Equal(expected, Run(2));
+    }
+
+    [Theory]
+    [InlineData(0.4, "")]
+    [InlineData(0.6, "a: DiskReads")]
+    public void Stalled_read_counts_although_the_probe_is_fast(double stall, string expected)
+    {
+        A.Sample = new HealthSample { Reads = new DiskDelays(TimeSpan.Zero, Seconds(stall)) };
+        Assert.Equal(expected, Run(3));
+    }
+
+    [Theory]
+    [InlineData(1, "a: DiskWrites")]
+    [InlineData(10, "")]
+    public void Disk_that_stalls_for_a_second_at_a_time_is_degraded_only_if_it_does_so_often(int pause, string expected)
+    {
+        for (var i = 0; i < 10; i++)
+        {
+            A.Sample = default;
+            Run(pause);
+            A.Sample = Syncs(1);
+            Run(1);
+        }
+
+        Assert.Equal(expected, Verdicts);
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(3)]
+    public void Slow_disk_is_only_reported_if_no_other_is_faster(int nodes)
+    {
+        _nodes.RemoveRange(nodes, _nodes.Count - nodes);
+        Run(4);
+        _nodes.ForEach(node => node.Sample = Syncs(1));
+        Assert.Equal("", Run(6));
+        Assert.Equal(new Slowdown { Cause = HealthCause.DiskWrites, DelayMillis = 1000 }, A.Health.Slowdown);
+    }
+
+    [Fact]
+    public void Full_node_is_degraded_until_the_others_are_full_too()
+    {
+        A.Sample = new HealthSample { IsDiskFull = true };
+        Assert.Equal("a: DiskSpace", Run(2));
+        _nodes.ForEach(node => node.Sample = A.Sample);
+        Assert.Equal("", Run(15));
+    }
+
+    [Theory]
+    [InlineData(0.05, "a: Cpu")]
+    [InlineData(0.9, "")]
+    public void Late_node_is_degraded_if_it_is_starved_but_not_if_it_is_busy(double usage, string expected)
+    {
+        A.Lateness = Seconds(0.8);
+        // Waiting for the CPU makes the disk and the network seem slow as well.
+        A.Sample = Syncs(0.8) with { CpuUsage = usage };
+        _roundTrip = (from, to) => from == A || to == A ? 0.8 : 0.001;
+        Assert.Equal(expected, Run(5));
+    }
+
+    [Fact]
+    public void Single_pause_degrades_no_node()
+    {
+        A.Lateness = Seconds(30);
+        Run(30);
+        A.Lateness = TimeSpan.Zero;
+        Assert.Equal("", Run(2));
+    }
+
+    [Fact]
+    public void Node_is_degraded_only_if_all_its_links_are_slow()
+    {
+        _roundTrip = (from, to) => (from == A && to == B) || (from == B && to == A) ? 0.25 : 0.001;
+        Assert.Equal("", Run(10));
+        _roundTrip = (from, to) => from == A || to == A ? 0.25 : 0.001;
+        Assert.Equal("a: Network", Run(5));
+    }
+
+    [Fact]
+    public void Distant_node_is_not_degraded()
+    {
+        var distant = new Node("d");
+        _nodes.Add(distant);
+        _roundTrip = (from, to) => from == distant || to == distant ? 0.3 : 0.001;
+        Assert.Equal("", Run(10));
+    }
+
+    [Fact]
+    public void Probation_doubles_with_each_relapse_and_is_reset_by_a_healthy_minute()
+    {
+        Assert.Equal([13, 23, 43], new[] { SecondsToRecover(), SecondsToRecover(), SecondsToRecover() });
+        Run(60);
+        Assert.Equal(13, SecondsToRecover());
+
+        int SecondsToRecover()
+        {
+            A.Sample = Syncs(1);
+            Run(5);
+            A.Sample = default;
+            return Enumerable.Range(1, 100).First(_ => Run(1).Length == 0);
+        }
+    }
+
+    [Fact]
+    public void Nodes_probe_rarely_and_report_nothing_until_a_disk_is_suspect()
+    {
+        Run(10);
+        Assert.Equal(2, B.Probes);
+        Assert.Null(B.Health.Report);
+        A.Sample = Syncs(1);
+        Run(2);
+        Assert.InRange(B.Probes, 11, 12);
+    }
+
+    private static TimeSpan Seconds(double seconds) => TimeSpan.FromSeconds(seconds);
+
+    private static HealthSample Syncs(double seconds) => new() { Writes = new(Seconds(seconds), TimeSpan.Zero) };
+
+    /// <returns>The verdicts at the end.</returns>
+    private string Run(double seconds)
+    {
+        for (var end = _now + Seconds(seconds); _now < end; )
+        {
+            _now += _config.SampleInterval;
+            foreach (var node in _nodes.Where(n => _now >= n.SampledAt + _config.SampleInterval + n.Lateness))
+            {
+                node.SampledAt = _now;
+                node.Probes += node.Health.Sample(node.Sample, _now) ? 1 : 0;
+                foreach (var other in _nodes.Except([node]))
+                    other.Health.Receive(node.Name, node.Health.Report, Seconds(_roundTrip(node, other)), _now);
+            }
+        }
+
+        return Verdicts;
+    }
+
+    private sealed class Node(string name)
+    {
+        public string Name => name;
+        public NodeHealth Health { get; } = new(_config);
+        public HealthCause? Cause => Health.Verdict?.Cause;
+        public HealthSample Sample { get; set; }
+        public TimeSpan Lateness { get; set; }
+        public TimeSpan SampledAt { get; set; }
+        public int Probes { get; set; }
+    }
+}

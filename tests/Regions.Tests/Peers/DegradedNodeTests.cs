@@ -1,0 +1,83 @@
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Regions.Tests.Peers;
+
+/// <summary>Tests what peers do when their own node, or that of another member, is degraded.</summary>
+public sealed class DegradedNodeTests
+{
+    private readonly PeerCluster _cluster = new(3);
+    private readonly PeerCluster.Replica _leader;
+    private readonly PeerCluster.Replica[] _followers;
+
+    public DegradedNodeTests()
+    {
+        _leader = _cluster.Elect();
+        _followers = [.. _cluster.Replicas.Where(r => r != _leader)];
+        _cluster.Tick(30);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Leader_leaves_without_writing_to_its_disk(bool hasPendingWrite)
+    {
+        _cluster.HoldJournal(_leader.StoreId);
+        if (hasPendingWrite)
+            _cluster.Submit(_leader, TestWrite.Put(_leader, "a", "1"));
+        Degrade(_leader, HealthCause.DiskWrites);
+
+        var next = _cluster.LeaderOf(1);
+        Assert.NotEqual(_leader, next);
+        var put = TestWrite.Put(next, "a", "2");
+        _cluster.Submit(next, put);
+        Assert.True(put.Outcome.IsSettled);
+        Assert.Null(put.Outcome.Error);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Leader_stays_if_the_election_would_have_to_wait_for_its_disk(bool areWritesSlow)
+    {
+        _cluster.CutOff(_followers[0].StoreId);
+        _cluster.Tick(30);
+        Degrade(_leader, areWritesSlow ? HealthCause.DiskWrites : HealthCause.DiskReads);
+        Assert.Equal(areWritesSlow ? _leader : _followers[1], _cluster.LeaderOf(1));
+    }
+
+    [Fact]
+    public void Leader_without_a_healthy_successor_stays_idle_until_one_recovers()
+    {
+        foreach (var replica in _followers.Append(_leader))
+            Degrade(replica, HealthCause.Cpu);
+        Assert.True(_leader.Peer.IsLeader);
+        Assert.Equal(int.MaxValue, _leader.Peer.IdleTicks);
+
+        _cluster.Liveness[_followers[1].StoreId].SetHealth(null);
+        _cluster.Tick(3);
+        Assert.Equal(_followers[1], _cluster.LeaderOf(1));
+    }
+
+    [Fact]
+    public void Transfer_to_a_degraded_node_is_refused()
+    {
+        Degrade(_followers[0], HealthCause.Network);
+        var transfer = new TestTransfer(_leader.Context(), _followers[0].Peer.Self);
+        _cluster.Submit(_leader, transfer);
+        Assert.Contains("is degraded", transfer.Outcome.Error!.Message, StringComparison.Ordinal);
+        Assert.True(_leader.Peer.IsLeader);
+    }
+
+    [Fact]
+    public void Degraded_follower_counts_as_lagging_so_that_no_other_node_is_safe_to_stop()
+    {
+        Degrade(_followers[0], HealthCause.DiskWrites);
+        Assert.Equal([_followers[0].Peer.Self.Id], _leader.Peer.Report().LaggingPeerIds);
+    }
+
+    private void Degrade(PeerCluster.Replica replica, HealthCause cause)
+    {
+        _cluster.Liveness[replica.StoreId].SetHealth(new HealthReport { DegradedBy = cause });
+        _cluster.Tick(3);
+    }
+}
