@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Help;
 using TiKvActors.Benchmarks.Clusters;
 using TiKvActors.Benchmarks.Comparison;
+using TiKvActors.Benchmarks.Failover;
 using TiKvActors.Benchmarks.Journals;
 using TiKvActors.Benchmarks.PdSimulation;
 using TiKvActors.Benchmarks.Remoting;
@@ -21,7 +22,7 @@ internal static class MeasureCommands
             "Start a cluster and measure it",
             EtcdCommand.Create(),
             WatchBenchCommand.Create(),
-            StopsCommand.Create(),
+            FailoverCommand.Create(),
             ManyRegionsCommand.Create(),
             ScaleCommand.Create(),
             OverloadCommand.Create(),

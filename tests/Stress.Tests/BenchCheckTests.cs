@@ -6,7 +6,7 @@ using TiKvActors.Stress.Commands;
 
 namespace TiKvActors.Stress.Tests;
 
-/// <summary><c>tkv stress check</c> and <c>tkv measure stops</c> as a user runs them.</summary>
+/// <summary><c>tkv stress check</c> and <c>tkv measure</c> as a user runs them.</summary>
 public class BenchCheckTests
 {
     /// <summary>The command exits with 0 only if the history is linearizable and the replicas are equal.</summary>
@@ -186,49 +186,6 @@ public class BenchCheckTests
 
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Outages_after_the_leader_stops_are_measured()
-    {
-        var (exitCode, output, error) = await RunAsync("measure", "stops", "--stops", "1", "--clients", "4", "--json");
-        Assert.True(exitCode == 0, error);
-        var gaps = JsonDocument.Parse(output).RootElement.GetProperty("gaps").EnumerateArray().ToList();
-        Assert.Equal(
-            from kind in new[] { "killed", "stopped" }
-            from gap in new[] { "writes", "reads", "one client", "timestamps" }
-            select $"{kind}: {gap}",
-            gaps.Select(g => $"{g.GetProperty("kind").GetString()}: {g.GetProperty("gapOf").GetString()}")
-        );
-        Assert.All(gaps, gap => Assert.True(gap.GetProperty("worstMs").GetDouble() > 0, output));
-        Assert.Contains("node", error, StringComparison.Ordinal);
-    }
-
-    [Theory]
-    [Trait("Tier", "Full")]
-    [InlineData("split")]
-    [InlineData("transfer")]
-    public async Task A_change_of_a_region_fails_no_call(string kind)
-    {
-        var (exitCode, output, error) = await RunAsync(
-            "measure",
-            "stops",
-            "--stops",
-            "3",
-            "--warmup",
-            "1",
-            "--kind",
-            kind,
-            "--clients",
-            "8",
-            "--json"
-        );
-        Assert.True(exitCode == 0, error);
-        var gaps = JsonDocument.Parse(output).RootElement.GetProperty("gaps").EnumerateArray().ToList();
-        Assert.All(gaps, gap =>
-            Assert.Equal((3, 0), (gap.GetProperty("stops").GetInt32(), gap.GetProperty("errors").GetInt32()))
-        );
-    }
-
-    [Fact]
-    [Trait("Tier", "Full")]
     public async Task Clusters_with_many_regions_are_measured()
     {
         var (exitCode, output, error) = await RunAsync(
@@ -247,35 +204,12 @@ public class BenchCheckTests
         Assert.Equal(2, steps.IndexOf(Assert.Single(steps, step => step.GetProperty("memoryBytes").GetInt64() == 0)));
     }
 
-    /// <summary>The clients have the default deadlines, and no call may fail.</summary>
-    [Fact]
-    [Trait("Tier", "Full")]
-    public async Task A_rolling_restart_fails_no_call()
-    {
-        var (exitCode, output, error) = await RunAsync(
-            "measure",
-            "stops",
-            "--stops",
-            "3",
-            "--node",
-            "each",
-            "--kind",
-            "stop",
-            "--clients",
-            "8",
-            "--json"
-        );
-        Assert.True(exitCode == 0, error);
-        var gaps = JsonDocument.Parse(output).RootElement.GetProperty("gaps").EnumerateArray().ToList();
-        Assert.Equal(4, gaps.Count);
-        Assert.All(gaps, gap => Assert.Equal(0, gap.GetProperty("errors").GetInt32()));
-    }
-
     [Theory]
     [InlineData(
         "--faults kill,flood: must be none, "
             + "or some of "
-            + "kill,pause,stop,partition,client-partition,client-kill,transfer,split,merge,move,shuffle,power-loss",
+            + "kill,pause,stop,partition,client-partition,client-kill,transfer,split,merge,move,shuffle,power-loss,"
+            + "slow-disk,narrow-link",
         "--faults",
         "kill,flood"
     )]
