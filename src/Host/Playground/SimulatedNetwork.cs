@@ -21,6 +21,9 @@ internal sealed class SimulatedNetwork(SiteLayout? sites = null)
     /// <summary>Raised when a partition starts, on the thread that starts it.</summary>
     public event Action<NetworkPartition>? CutBegun;
 
+    /// <summary>Queues bytes on the link between two endpoints, and returns the time until they are sent.</summary>
+    public Func<NetworkEndpoint?, NetworkEndpoint?, int, TimeSpan> Transmit { get; init; } = (_, _, _) => TimeSpan.Zero;
+
     /// <summary>
     /// Completes when data from <paramref name="from"/> can reach <paramref name="to"/>. Null represents a process that
     /// is never partitioned.

@@ -135,6 +135,8 @@ internal sealed class StoreTcpProxy : IAsyncDisposable
                 await _network.ReachesAsync(sender, receiver, _stopped);
                 if (count == 0)
                     break;
+                // Nothing is read meanwhile, so later messages wait behind this data, and the sender's buffers fill.
+                await Task.Delay(_network.Transmit(sender, receiver, count), _stopped);
                 if (_network.NextDelay(sender, receiver) is { } delay)
                 {
                     await (line ??= new DelayedSocketWriter(to)).AddAsync(buffer[..count], delay);

@@ -67,7 +67,7 @@ internal static class CheckRun
             () => clients.Parties,
             line => log.Write(line + "\n")
         );
-        if (options.Faults.Contains(FaultKind.PowerLoss) && Gcc.Unavailable is null)
+        if (options.Faults.Any(kind => kind is FaultKind.PowerLoss or FaultKind.SlowDisk) && Gcc.Unavailable is null)
             cluster.SimulateDisks(Path.Combine(directory, "disks"));
         var processes = cluster.Processes;
         processes.Tls = security?.AdministratorTls;

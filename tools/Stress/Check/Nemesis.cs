@@ -34,10 +34,23 @@ internal sealed class Nemesis(
 
     private static readonly string[] _shuffleSchedulers = ["random-merge", "shuffle-region", "shuffle-leader"];
 
+    private static readonly (string Operation, int Milliseconds)[] _diskDelays =
+    [
+        ("sync", 200),
+        ("sync", 1_000),
+        ("sync", 2_200),
+        ("sync", 5_000),
+        ("read", 5_000),
+    ];
+
+    private static readonly int[] _linkMegabits = [1, 5, 20];
+
     private readonly Lock _gate = new();
 
     /// <summary>Stores and client processes that a fault has stopped.</summary>
     private readonly HashSet<NetworkEndpoint> _taken = [];
+
+    private readonly HashSet<int> _storesWithSlowDisk = [];
 
     private readonly IReadOnlyList<NodeProcess> _nodes = cluster.Processes.Nodes;
 
@@ -125,7 +138,8 @@ internal sealed class Nemesis(
                 n => n.StartAsync(),
                 cancellation
             ),
-            FaultKind.PowerLoss when Gcc.Unavailable is { } reason => throw new ImpossibleException(reason),
+            FaultKind.PowerLoss or FaultKind.SlowDisk when Gcc.Unavailable is { } reason =>
+                throw new ImpossibleException(reason),
             FaultKind.PowerLoss => AwayAsync(
                 fault,
                 "lost power, restarted",
@@ -147,6 +161,8 @@ internal sealed class Nemesis(
                 n => n.StartAsync(),
                 cancellation
             ),
+            FaultKind.SlowDisk => SlowDiskAsync(fault, cancellation),
+            FaultKind.NarrowLink => NarrowLinkAsync(fault, cancellation),
             FaultKind.Partition => PartitionAsync(fault, cancellation),
             FaultKind.ClientPartition => ClientPartitionAsync(fault, cancellation),
             FaultKind.ClientKill => ClientKillAsync(fault, cancellation),
@@ -196,6 +212,28 @@ internal sealed class Nemesis(
         await Task.Run(() =>
             disk.LosePower(keepNames: fault.Choice % 2 == 0, tails: "random", (ulong)(fault.Choice + node.Number))
         );
+    }
+
+    private async Task<string> SlowDiskAsync(PlannedFault fault, CancellationToken cancellation)
+    {
+        var store = (await FirstAsync(fault, cancellation)).Number;
+        var (operation, milliseconds) = _diskDelays[fault.Choice % _diskDelays.Length];
+        var disk = cluster.Disks[store - 1];
+        lock (_gate)
+            if (!_storesWithSlowDisk.Add(store))
+                throw new ImpossibleException($"the disk of store {store} is already slow");
+        try
+        {
+            disk.Set($"delay {operation} * {milliseconds}");
+            await Task.Delay(fault.Length, cancellation);
+            return $"{operation}s of store {store} delayed by {milliseconds} ms for {Text(fault.Length)}";
+        }
+        finally
+        {
+            disk.Set();
+            lock (_gate)
+                _storesWithSlowDisk.Remove(store);
+        }
     }
 
     private async Task<string> ClientKillAsync(PlannedFault fault, CancellationToken cancellation)
@@ -253,6 +291,16 @@ internal sealed class Nemesis(
     }
 
     // ---- links
+
+    private async Task<string> NarrowLinkAsync(PlannedFault fault, CancellationToken cancellation)
+    {
+        if (SocketOwners.Problem is { } problem)
+            throw new ImpossibleException(problem);
+        var store = (await FirstAsync(fault, cancellation)).Number;
+        var megabits = _linkMegabits[fault.Choice % _linkMegabits.Length];
+        await cluster.Links.LimitAsync(store, megabits, fault.Length, cancellation);
+        return $"links of store {store} limited to {megabits} Mbit/s for {Text(fault.Length)}";
+    }
 
     private async Task<string> PartitionAsync(PlannedFault fault, CancellationToken cancellation)
     {

@@ -42,6 +42,12 @@ internal enum FaultKind
 
     /// <summary>Like <see cref="Kill"/>, but the stores also lose what they have not synced.</summary>
     PowerLoss,
+
+    /// <summary>A store's syncs or reads take up to seconds. The store may be killed or lose power meanwhile.</summary>
+    SlowDisk,
+
+    /// <summary>The links between a store and the others get a rate limit, behind which data queues.</summary>
+    NarrowLink,
 }
 
 /// <summary>The data that a cut in the network holds back.</summary>
@@ -62,7 +68,7 @@ internal enum CutDirection
 /// The time since the first fault could begin. The fault begins later if earlier ones were delayed.
 /// </param>
 /// <param name="Length">
-/// How long a store or client is unavailable, a link is cut, or PD shuffles. Zero if the fault has no duration.
+/// How long the fault lasts. Zero if it has no duration.
 /// </param>
 /// <param name="Store">
 /// The first store that the fault affects, from 1. If another fault has stopped it, the next free store takes its
@@ -92,7 +98,7 @@ internal sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, Tim
     /// </summary>
     public bool Resets { get; init; }
 
-    /// <summary>A random number that chooses a region, a key, or what a power loss leaves.</summary>
+    /// <summary>A random number that chooses a region, a key, a delay, a rate, or what a power loss leaves.</summary>
     public int Choice { get; init; }
 
     /// <summary>Returns how many stores can't be part of a majority during the fault.</summary>
@@ -106,7 +112,9 @@ internal sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, Tim
         };
 
     /// <summary>Whether some clients may have to wait during the fault.</summary>
-    public bool MayStopService => HaltsStores || Kind is FaultKind.Partition or FaultKind.ClientPartition;
+    public bool MayStopService =>
+        HaltsStores
+        || Kind is FaultKind.Partition or FaultKind.ClientPartition or FaultKind.SlowDisk or FaultKind.NarrowLink;
 
     public bool IsOneWay => Kind is FaultKind.Partition or FaultKind.ClientPartition && Direction != CutDirection.Both;
 
@@ -116,6 +124,8 @@ internal sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, Tim
             FaultKind.ClientPartition => "client-partition",
             FaultKind.ClientKill => "client-kill",
             FaultKind.PowerLoss => "power-loss",
+            FaultKind.SlowDisk => "slow-disk",
+            FaultKind.NarrowLink => "narrow-link",
             _ => kind.ToString().ToLowerInvariant(),
         };
 
@@ -138,6 +148,7 @@ internal sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, Tim
             FaultKind.Partition => $" between {Victim} and {(Other == 0 ? "all other stores" : $"store {Other}")}{How}",
             FaultKind.ClientPartition =>
                 $" between {(Other == 0 ? "all clients" : $"client process {Other}")} and {Victim}{How}",
+            FaultKind.SlowDisk or FaultKind.NarrowLink => $" at {Victim}",
             FaultKind.ClientKill => $" of client process {Other}",
             _ => "",
         };

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using TiKvActors.Client;
 using TiKvActors.Host.Playground;
 using TiKvActors.Stress.Disks;
+using TiKvActors.Stress.Networks;
 
 namespace TiKvActors.Stress.Check;
 
@@ -26,7 +27,7 @@ internal sealed class RelayedCluster : IAsyncDisposable
         _clients = clients;
         _sites = options.Sites;
         _data = options.DataDirectory!;
-        Network = new SimulatedNetwork(options.Sites);
+        Network = new SimulatedNetwork(options.Sites) { Transmit = Links.Transmit };
         _relays =
         [
             .. Enumerable
@@ -49,10 +50,12 @@ internal sealed class RelayedCluster : IAsyncDisposable
 
     public SimulatedNetwork Network { get; }
 
+    public NarrowLinks Links { get; } = new();
+
     /// <summary>The stores' disks, in their order. Empty without <see cref="SimulateDisks"/>.</summary>
     public IReadOnlyList<FaultFs> Disks { get; private set; } = [];
 
-    /// <summary>Gives each store a disk that can lose power. Must be called before the stores start.</summary>
+    /// <summary>Gives each store a disk that can be slow or lose power. Must be called before the stores start.</summary>
     /// <param name="directory">For what the disks remember, on the file system of the stores' data.</param>
     public void SimulateDisks(string directory)
     {
