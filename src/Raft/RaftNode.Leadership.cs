@@ -26,11 +26,14 @@ internal sealed partial class RaftNode
 
     /// <summary>
     /// Ticks since the leader was heard, a vote was granted or a campaign began; on the leader, since the last quorum
-    /// check. Negative during the last leader's head start, and after a slow write of a vote.
+    /// check. Negative during the last leader's head start, and while slow votes get more time.
     /// </summary>
     private int _electionElapsed;
 
     private int _electionTimeout;
+
+    /// <summary>The number of this peer's campaigns that have timed out since it last knew a leader.</summary>
+    private int _timedOutCampaigns;
 
     /// <summary>
     /// The epoch of the promise to <see cref="LeaderId"/>; 0 if none, or if this peer has noticed its end.
@@ -213,6 +216,8 @@ internal sealed partial class RaftNode
 
     private void StartCampaign(bool preVote, bool forTransfer)
     {
+        if (Role == RaftRole.Candidate)
+            _timedOutCampaigns = Math.Min(_timedOutCampaigns + 1, MaxVoteDelayTimeouts);
         if (preVote)
             BecomePreCandidate();
         else
@@ -399,6 +404,8 @@ internal sealed partial class RaftNode
         _promisedEpoch = 0;
         _liveness.EndPromise();
         ResetElectionTimer();
+        // The majority may depend on a voter with a slow disk, so each campaign waits longer than the last.
+        _electionElapsed = -_timedOutCampaigns * _config.TimeoutTicks;
     }
 
     private void EnterTerm(ulong term)
@@ -555,6 +562,7 @@ internal sealed partial class RaftNode
     {
         Role = RaftRole.Leader;
         LeaderId = Id;
+        _timedOutCampaigns = 0;
         _electionElapsed = _ticksSinceFollowUp = 0;
         _transferee = 0;
         _peerSnapshotsTo.Clear();

@@ -398,6 +398,7 @@ internal sealed partial class RaftNode
         if (Role != RaftRole.Follower || LeaderId != message.From)
             BecomeFollower(Term, message.From, "another peer leads this term", message);
         _electionElapsed = 0;
+        _timedOutCampaigns = 0;
         _mayExpediteAt = null;
         _promisedEpoch = _liveness.Promise(message.From, Term);
         if (message.MsgType == MessageType.MsgAppend)

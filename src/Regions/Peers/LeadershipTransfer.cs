@@ -47,7 +47,7 @@ internal sealed class LeadershipTransfer(
     /// than transfers that keep failing.
     /// </summary>
     private bool MustLeaveDegradedNode =>
-        liveness.DegradedBy is { } cause && Successors().Any(IsGoodSuccessor) && CanElectQuickly(cause);
+        liveness.DegradedBy is { } cause && Successors().Any(IsGoodSuccessor) && CanElect(cause);
 
     private bool HasSuccessor => replica.Region.Peers.Any(p => p.Id != replica.Self.Id && p.Role != PeerRole.Learner);
 
@@ -100,12 +100,10 @@ internal sealed class LeadershipTransfer(
     private bool IsGoodSuccessor(FollowerStatus follower) =>
         follower.MatchIndex + MaxHandOverLag >= raft.CommittedIndex && !liveness.IsDegraded(follower.Id);
 
-    /// <summary>Returns whether a majority can store its votes without delay.</summary>
-    private bool CanElectQuickly(HealthCause cause) =>
+    /// <summary>Returns whether a majority can vote. This peer does not count if its disk may hang.</summary>
+    private bool CanElect(HealthCause cause) =>
         raft.IsMajority(id =>
-            id == raft.Id
-                ? cause != HealthCause.DiskWrites
-                : !liveness.IsDegraded(id) && raft.Followers.Any(f => f.Id == id && f.RecentlyActive)
+            id == raft.Id ? cause != HealthCause.DiskWrites : raft.Followers.Any(f => f.Id == id && f.RecentlyActive)
         );
 
     /// <summary>

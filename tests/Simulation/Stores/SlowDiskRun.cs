@@ -14,6 +14,8 @@ internal sealed class SlowDiskRun(StoreCluster cluster, Action<string, Func<bool
         SlowOneDisk();
         Settle();
         SlowAllDisks();
+        Settle();
+        LoseLeaderBesideSlowVoter();
     }
 
     private void SlowOneDisk()
@@ -55,6 +57,19 @@ internal sealed class SlowDiskRun(StoreCluster cluster, Action<string, Func<bool
         lost.Start();
         runUntil("elections end on slow disks", () => HaveLeaders, 100);
         cluster.Stores.ForEach(store => store.SyncDelay = TimeSpan.Zero);
+    }
+
+    private void LoseLeaderBesideSlowVoter()
+    {
+        if (cluster.Leaders().Find(leader => VotersOf(leader) == 3) is not { } lost)
+            return;
+        var voter = lost.Shell.Peer!.Region.Peers.First(p => p.Role == PeerRole.Voter && p.StoreId != lost.Store.Id);
+        var slow = cluster.Store(voter.StoreId);
+        slow.SyncDelay = cluster.Timeout * 2.2;
+        lost.Store.Crash(powerFails: false);
+        runUntil("an election that needs a slow voter ends", () => cluster.LeaderOf(lost.RegionId) is not null, 100);
+        slow.SyncDelay = TimeSpan.Zero;
+        lost.Store.Start();
     }
 
     private IEnumerable<SimStore> Degraded => cluster.Stores.Where(store => store.Health.IsDegraded);
