@@ -28,7 +28,7 @@ internal sealed record StorageSettings
             MaxOpenFiles = 256,
         };
 
-    public TimeSpan JournalWriteTimeout { get; init; } = TimeSpan.FromSeconds(5);
+    public TimeSpan JournalWriteTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
     public TimeSpan DataWriteTimeout { get; init; } = TimeSpan.FromSeconds(10);
 

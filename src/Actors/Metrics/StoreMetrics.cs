@@ -4,6 +4,7 @@ using TiKvActors.Cluster.Diagnosis;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Feeds;
+using TiKvActors.Regions.Health;
 
 namespace TiKvActors.Actors.Metrics;
 
@@ -15,7 +16,8 @@ internal static class StoreMetrics
         NodeInstruments metrics,
         Func<NodeState?> node,
         StoreCounters counters,
-        DiskSpaceState disk
+        DiskSpaceState disk,
+        NodeHealth health
     )
     {
         metrics.Gauge("tikv.store.open", "1 if the store's engines are open, else 0", () => node() is null ? 0 : 1);
@@ -59,7 +61,7 @@ internal static class StoreMetrics
         FeedStreamTotals? Feeds() => node()?.Store?.FeedTotals;
 
         MetricSample Degraded(HealthCause cause) =>
-            new(node()?.Health.Verdict?.Cause == cause ? 1 : 0, ("cause", SlowNodeChecks.NameOf(cause)));
+            new(health.Verdict?.Cause == cause ? 1 : 0, ("cause", SlowNodeChecks.NameOf(cause)));
 
         IEnumerable<MetricSample> Sizes()
         {

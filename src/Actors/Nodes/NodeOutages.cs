@@ -13,7 +13,7 @@ internal static class NodeOutages
     {
         var reasons = Find(node).Select(outage => outage.Reason).ToList();
         // A node with a full disk still answers quickly.
-        if (node.Node?.Health.Verdict is { Cause: not HealthCause.DiskSpace } verdict)
+        if (node.Health.Verdict is { Cause: not HealthCause.DiskSpace } verdict)
             reasons.Add($"the node is degraded: {SlowNodeChecks.Describe(verdict)}");
         return reasons;
     }

@@ -75,7 +75,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
                     tikv.Removed.IsCompletedSuccessfully ? (await tikv.Removed.ConfigureAwait(false)).Reason : null
                 ),
             },
-            Slowdown = tikv.Node?.Health.Slowdown,
+            Slowdown = tikv.Health.Slowdown,
             Resources = Resources(),
             LogLevel = NameOf(system.EventStream.LogLevel),
             RoundTrips = { roundTrips.Read() },

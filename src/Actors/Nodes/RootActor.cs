@@ -17,7 +17,6 @@ using TiKvActors.Actors.Stores;
 using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
-using TiKvActors.Regions.Health;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Stores;
@@ -253,7 +252,7 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
             ResponseMemory = extension.ResponseMemory,
             ReportRemoval = removal => status.Removed.TrySetResult(removal),
             Identity = group.Identity,
-            Health = new NodeHealth(HealthConfig.For(_settings.Peer.Raft)),
+            Health = extension.Health,
         };
         ClusterVersionGate.Get(Context.System).Raise(opened.Engines.ClusterVersion);
         Start(VersionRecorder.Props(opened.Engines), "version");

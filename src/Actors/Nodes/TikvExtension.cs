@@ -15,6 +15,7 @@ using TiKvActors.Actors.Workarounds;
 using TiKvActors.Cluster.History;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Health;
 using TiKvActors.Regions.Monitoring;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Resources;
@@ -59,6 +60,7 @@ internal sealed class TikvExtension : IExtension
         Address = system.Provider.DefaultAddress.HostAndPort();
         Clients = system.Settings.Setup.Get<ClientAddresses>().GetOrElse(ClientAddresses.None);
         CheckRequirements();
+        Health = new NodeHealth(HealthConfig.For(Settings.Peer.Raft));
         EngineOwner = new EngineOwner(system, Settings, FailPoints, _log);
         RequestMonitor = new RequestMonitor(Address, Settings.RequestMonitor, TimeProvider.System, _log.SlowRequest);
         system.RegisterOnTermination(RequestMonitor.Dispose);
@@ -119,6 +121,9 @@ internal sealed class TikvExtension : IExtension
     public RequestMonitor RequestMonitor { get; }
 
     internal DiskSpaceState Disk { get; } = new();
+
+    /// <summary>Keeps its last verdict while the engines are closed.</summary>
+    internal NodeHealth Health { get; }
 
     /// <summary>Named places at which tests let the store fail or wait.</summary>
     public FailPoints FailPoints { get; } = new();
@@ -312,7 +317,7 @@ internal sealed class TikvExtension : IExtension
         );
         if (!KeepsData)
             return;
-        StoreMetrics.Publish(metrics, () => Node, Counters, Disk);
+        StoreMetrics.Publish(metrics, () => Node, Counters, Disk, Health);
         new EngineMetrics(() => Engines).Publish(metrics);
         if (!Settings.StoreEnabled)
             return;

@@ -47,7 +47,9 @@ internal static class RedundancyChecks
             );
         }
 
-        foreach (var member in outage.MissingMembers.Where(m => outage.Silent.All(n => n.Address != m.Address)))
+        // A node whose disk hangs closes its engines, but has not lost its directory.
+        var explained = outage.Silent.Concat(report.Nodes.Where(n => n.Slowdown is not null)).ToList();
+        foreach (var member in outage.MissingMembers.Where(m => explained.All(n => n.Address != m.Address)))
         {
             yield return Warning(
                 CheckNames.Redundancy,

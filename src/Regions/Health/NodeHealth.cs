@@ -31,7 +31,9 @@ internal sealed class NodeHealth(HealthConfig config)
     private TimeSpan? _sampledAt;
     private TimeSpan _sinceProbe;
     private TimeSpan _probation;
-    private TimeSpan? _degradedUntil;
+
+    /// <summary>For how long the samples have been good. The time in which none are taken does not count.</summary>
+    private TimeSpan? _healthyFor;
     private volatile Slowdown? _slowdown;
     private volatile HealthReport? _report;
 
@@ -78,7 +80,7 @@ internal sealed class NodeHealth(HealthConfig config)
             _sampledAt = now;
             ForgetSilentNodes(now);
             Track(sample, elapsed, now);
-            _slowdown = Judge(now) ?? FindSlowDisk();
+            _slowdown = Judge(elapsed) ?? FindSlowDisk();
             _report = BuildReport();
 
             _sinceProbe += elapsed;
@@ -136,25 +138,26 @@ internal sealed class NodeHealth(HealthConfig config)
             _ => _others.Values.Select(o => o.Link).MinBy(link => (link.HasLostTooMuch, link.Peak)),
         };
 
-    private Slowdown? Judge(TimeSpan now)
+    private Slowdown? Judge(TimeSpan elapsed)
     {
         foreach (var cause in _causes)
         {
             if (TrackerOf(cause) is not { HasLostTooMuch: true })
                 continue;
             if (Verdict is null)
-                _probation = NextProbation(now);
-            _degradedUntil = now + _probation;
+                _probation = NextProbation();
+            _healthyFor = TimeSpan.Zero;
             return Describe(cause, isDegraded: true);
         }
 
-        return now < _degradedUntil ? Verdict : null;
+        _healthyFor += Min(elapsed, config.MaxLossPerSample);
+        return _healthyFor < _probation ? Verdict : null;
     }
 
     /// <summary>A node that is slow only while it leads must not take its leaders back every few seconds.</summary>
-    private TimeSpan NextProbation(TimeSpan now)
+    private TimeSpan NextProbation()
     {
-        var hasRelapsed = now - _degradedUntil < config.RelapseTime;
+        var hasRelapsed = _healthyFor < _probation + config.RelapseTime;
         return hasRelapsed ? Min(_probation * 2, config.MaxProbation) : config.MinProbation;
     }
 
