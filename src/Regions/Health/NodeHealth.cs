@@ -228,7 +228,9 @@ internal sealed class NodeHealth(HealthConfig config)
         public TimeSpan TakeLinkDelay(TimeSpan elapsed)
         {
             var delay = _linkDelay;
-            _linkDelay = TimeSpan.Zero;
+            // An outage shows only after its end, as one long round trip. The following samples count the rest of it.
+            var isOutage = delay > config.MaxLossPerSample;
+            _linkDelay = isOutage ? Max(Min(delay, config.Window) - elapsed, TimeSpan.Zero) : TimeSpan.Zero;
             _baseRoundTrip = Min(_baseRoundTrip + (elapsed * BaseGrowth), config.MaxBaseRoundTrip);
             return delay;
         }

@@ -94,7 +94,10 @@ public class NodeHealthTests
         A.Lateness = Seconds(30);
         Run(30);
         A.Lateness = TimeSpan.Zero;
-        Assert.Equal("", Run(2));
+        _roundTrip = (from, to) => from == A || to == A ? 30 : 0.001;
+        Run(0.2);
+        _roundTrip = (_, _) => 0.001;
+        Assert.Equal("", Run(5));
     }
 
     [Fact]
@@ -104,6 +107,24 @@ public class NodeHealthTests
         Assert.Equal("", Run(10));
         _roundTrip = (from, to) => from == A || to == A ? 0.25 : 0.001;
         Assert.Equal("a: Network", Run(5));
+    }
+
+    /// <summary>When the links return, the heartbeats that were held up complete one long round trip.</summary>
+    [Theory]
+    [InlineData(1, false, "")]
+    [InlineData(3, false, "a: Network")]
+    [InlineData(3, true, "")]
+    public void Node_that_was_cut_off_alone_for_seconds_is_degraded_on_its_return(
+        int outage,
+        bool isGlobal,
+        string expected
+    )
+    {
+        _roundTrip = (from, to) => isGlobal || from == A || to == A ? outage : 0.001;
+        Run(0.2);
+        _roundTrip = (_, _) => 0.001;
+        Assert.Equal(expected, Run(1.6));
+        Assert.Equal(expected, Run(5));
     }
 
     [Fact]
