@@ -184,6 +184,19 @@ public class BenchCheckTests
         Assert.Contains(said, output, StringComparison.Ordinal);
     }
 
+    /// <summary>The command exits with 0 only if clients are served during each fault, and nothing is lost.</summary>
+    [ContainerFact("gcc")]
+    [Trait("Tier", "Full")]
+    public async Task Cluster_serves_despite_a_failing_disk_or_link_and_names_the_node()
+    {
+        string[] cells = ["hung-reads/data/reads", "sync-2s/meta", "flapping-link/data"];
+        var (exitCode, output, error) = await RunAsync(["measure", "failover", "--json", .. cells]);
+        Assert.True(exitCode == 0, error + output);
+        var results = output.TrimEnd().Split('\n').Select(line => JsonDocument.Parse(line).RootElement).ToList();
+        Assert.Equal(cells, results.Select(result => result.GetProperty("name").GetString()));
+        Assert.All(results, result => Assert.True(result.GetProperty("diagnosis").GetArrayLength() > 0, output));
+    }
+
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Clusters_with_many_regions_are_measured()

@@ -38,8 +38,8 @@ internal sealed class CellRun(FailoverCluster cluster, Cell cell, Action<string>
         await using var load = new FailoverLoad(client, cell);
         await SettleAsync(load);
         var before = await cluster.WaitUntilWholeAsync(cancellation);
-        // The balancers must not return leaders to this victim. Other victims would get a second role from them.
-        if (cell.Victim == Victim.Data)
+        // The balancers must not return leaders between two outages. In other cells they would change the roles.
+        if (cell is { Victim: Victim.Data, Fault.IsIntermittent: true })
             await cluster.ChangeBalancersAsync(SchedulerChange.Resume, cancellation);
 
         _phase = "during the fault";

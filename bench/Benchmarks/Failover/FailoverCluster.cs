@@ -8,6 +8,9 @@ namespace TiKvActors.Benchmarks.Failover;
 /// <summary>Three servers with data, whose roles can be arranged for a cell.</summary>
 internal sealed class FailoverCluster : IAsyncDisposable
 {
+    /// <summary>About every second restart of their node separates PD from the meta group's leader.</summary>
+    private const int MaxRestarts = 20;
+
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(250);
     private static readonly string[] _balancers = ["balance-leader", "hot-read", "hot-write"];
@@ -77,8 +80,12 @@ internal sealed class FailoverCluster : IAsyncDisposable
             await RestartAsync(server, cancellation);
 
         var report = await WaitUntilWholeAsync(cancellation);
-        while (victim is Victim.Meta or Victim.Pd && MetaLeader(report) == PdNode(report))
+        for (var restarts = 0; victim is Victim.Meta or Victim.Pd && MetaLeader(report) == PdNode(report); restarts++)
+        {
+            if (restarts == MaxRestarts)
+                throw new TimeoutException("PD and the meta group's leader stay on the same node");
             report = await RestartAsync(PdNode(report), cancellation);
+        }
 
         var pd = PdNode(report);
         var meta = MetaLeader(report);
@@ -152,6 +159,10 @@ internal sealed class FailoverCluster : IAsyncDisposable
     /// <returns>Null if all leaders are in place.</returns>
     private async Task<string?> SpreadLeadersAsync(List<ulong> stores, CancellationToken cancellation)
     {
+        var operators = await _client.Admin.Scheduling.ListOperatorsAsync(cancellationToken: cancellation);
+        foreach (var leftover in operators.Where(o => _balancers.Contains(o.Kind)))
+            await _client.Admin.Scheduling.CancelOperatorAsync(leftover.RegionId, cancellation);
+
         string? problem = null;
         foreach (var (index, region) in (await _client.Admin.Regions.ListAsync(cancellation)).Index())
         {

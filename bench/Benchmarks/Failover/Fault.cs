@@ -28,6 +28,8 @@ internal sealed record Fault(string Id, string Title, Injection InjectAsync)
     /// <summary>By default, long enough for the cluster to down a node.</summary>
     public TimeSpan MinDuration { get; init; } = TimeSpan.FromSeconds(12);
 
+    public bool IsIntermittent { get; init; }
+
     /// <summary>The size of the values that the load puts.</summary>
     public int ValueBytes { get; init; } = 100;
 
@@ -55,10 +57,12 @@ internal sealed record Fault(string Id, string Title, Injection InjectAsync)
         new("flapping-link", "intermittent partition", Flapping(Links(TapNetwork.Way.Cut, BetweenNodes)))
         {
             MinDuration = _flappingTime,
+            IsIntermittent = true,
         },
         new("flapping-disk", "intermittent hung writes", Flapping(Disk("stall write,sync *")))
         {
             MinDuration = _flappingTime,
+            IsIntermittent = true,
         },
     ];
 
