@@ -59,6 +59,19 @@ public sealed class DegradedNodeTests
     }
 
     [Fact]
+    public void Election_does_not_time_out_while_its_votes_are_being_written()
+    {
+        var term = _leader.Peer.Raft.Term;
+        _cluster.CutOff(_leader.StoreId);
+        foreach (var follower in _followers)
+            _cluster.HoldJournal(follower.StoreId);
+        _cluster.Tick(60);
+        foreach (var follower in _followers)
+            _cluster.ReleaseJournal(follower.StoreId);
+        Assert.Equal(term + 1, _cluster.Elect().Peer.Raft.Term);
+    }
+
+    [Fact]
     public void Transfer_to_a_degraded_node_is_refused()
     {
         Degrade(_followers[0], HealthCause.Network);
