@@ -19,6 +19,9 @@ internal sealed class HealthMonitor(NodeState node) : UntypedActor, IWithTimers
 {
     private sealed record TakeSample;
 
+    /// <summary>A process that uses this many cores is busy rather than starved.</summary>
+    private static readonly double _busyCores = Math.Min(2, Environment.ProcessorCount / 4.0);
+
     private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private readonly NodeHealth _health = node.Health;
     private readonly DiskProbe _probe = new(node.Engines.Directory, TimeProvider.System);
@@ -28,6 +31,8 @@ internal sealed class HealthMonitor(NodeState node) : UntypedActor, IWithTimers
     );
 
     private bool _isProbing;
+    private TimeSpan? _pingedAt;
+    private TimeSpan _lastPing;
     private TimeSpan _sampledAt = node.Clock.Now;
     private TimeSpan _cpuTime = Environment.CpuUsage.TotalTime;
 
@@ -45,6 +50,10 @@ internal sealed class HealthMonitor(NodeState node) : UntypedActor, IWithTimers
             case TakeSample:
                 ScheduleSample();
                 Sample();
+                break;
+            case ActorIdentity { MessageId: TimeSpan sentAt }:
+                _lastPing = node.Clock.Now - sentAt;
+                _pingedAt = null;
                 break;
             case Done:
                 _isProbing = false;
@@ -83,7 +92,7 @@ internal sealed class HealthMonitor(NodeState node) : UntypedActor, IWithTimers
     private HealthSample Measure(TimeSpan now)
     {
         var cpuTime = Environment.CpuUsage.TotalTime;
-        var cpuUsage = (cpuTime - _cpuTime) / (now - _sampledAt) / Environment.ProcessorCount;
+        var cores = (cpuTime - _cpuTime) / (now - _sampledAt);
         _cpuTime = cpuTime;
         _sampledAt = now;
         var data = node.Engines.Data;
@@ -92,8 +101,21 @@ internal sealed class HealthMonitor(NodeState node) : UntypedActor, IWithTimers
             Writes = new DiskDelays(_probe.WriteLatency, Durations.Max(node.Engines.Journal.Stall, data.Stall)),
             Reads = new DiskDelays(_probe.ReadLatency, data.Reads.OldestRead(now)),
             IsDiskFull = node.Disk.Full is not null,
-            CpuUsage = cpuUsage,
+            QueueDelay = MeasureQueue(now),
+            IsBusy = cores >= _busyCores,
         };
+    }
+
+    /// <summary>Pings the store's actor. Heartbeats that wait for it must not be blamed on the network.</summary>
+    private TimeSpan MeasureQueue(TimeSpan now)
+    {
+        if (_pingedAt is { } sentAt)
+            return now - sentAt;
+        if (node.Store is not { } store)
+            return TimeSpan.Zero;
+        _pingedAt = now;
+        store.Actor.Tell(new Identify(now));
+        return _lastPing;
     }
 
     private void StartProbe()

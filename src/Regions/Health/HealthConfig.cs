@@ -20,8 +20,14 @@ internal sealed record HealthConfig(TimeSpan ElectionTimeout)
     /// <summary>Shorter delays are not reported, because they can't change another node's verdict.</summary>
     public TimeSpan MinReportedDelay => MinDelay / PeerFactor;
 
-    /// <summary>An engine's read or write may be large, so it counts only after this time, unlike a probe.</summary>
+    /// <summary>An engine's write may be large, so it counts only after this time, unlike a probe.</summary>
     public TimeSpan MinStall => ElectionTimeout * 0.5;
+
+    /// <summary>
+    /// A disk hangs if an operation takes this long. An engine's read counts only then, because it may be skipping
+    /// millions of deleted rows.
+    /// </summary>
+    public TimeSpan HangTime => ElectionTimeout * 2;
 
     /// <summary>The longest round trip that distance alone explains.</summary>
     public TimeSpan MaxBaseRoundTrip => ElectionTimeout * 0.3;

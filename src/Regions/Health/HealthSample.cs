@@ -9,8 +9,11 @@ internal readonly record struct HealthSample
 
     public bool IsDiskFull { get; init; }
 
-    /// <summary>The share of its cores that the process has used since the last sample, from 0 to 1.</summary>
-    public double CpuUsage { get; init; }
+    /// <summary>How long messages wait for the store's actor.</summary>
+    public TimeSpan QueueDelay { get; init; }
+
+    /// <summary>Whether the process gets so much CPU time that its own load explains its waits.</summary>
+    public bool IsBusy { get; init; }
 }
 
 /// <param name="Probe">How long the last probe took, or the current one so far, whichever is longer.</param>

@@ -10,9 +10,6 @@ namespace TiKvActors.Regions.Health;
 /// </summary>
 internal sealed class NodeHealth(HealthConfig config)
 {
-    /// <summary>A process that uses this share of its cores is busy rather than starved.</summary>
-    private const double BusyCpuUsage = 0.25;
-
     /// <summary>One slow link doesn't show at which of its ends the fault is.</summary>
     private const int MinLinks = 2;
 
@@ -103,26 +100,32 @@ internal sealed class NodeHealth(HealthConfig config)
     private void Track(HealthSample sample, TimeSpan elapsed, TimeSpan now)
     {
         // Moving the leaders of a busy node would only move its load.
-        var cpuBaseline = sample.CpuUsage < BusyCpuUsage ? PeerDelay(HealthCause.Cpu) : null;
-        _cpu.Add(Max(elapsed - config.SampleInterval, TimeSpan.Zero), cpuBaseline, elapsed, now);
-        _writes.Add(DelayOf(sample.Writes), Baseline(HealthCause.DiskWrites), elapsed, now);
-        _reads.Add(DelayOf(sample.Reads), Baseline(HealthCause.DiskReads), elapsed, now);
+        var cpuBaseline = sample.IsBusy ? null : PeerDelay(HealthCause.Cpu);
+        _cpu.Add(Max(elapsed - config.SampleInterval, sample.QueueDelay), cpuBaseline, elapsed, now);
+        _writes.Add(DelayOf(sample.Writes, config.MinStall), Baseline(HealthCause.DiskWrites), elapsed, now);
+        _reads.Add(DelayOf(sample.Reads, config.HangTime), Baseline(HealthCause.DiskReads), elapsed, now);
         _space.Add(sample.IsDiskFull ? _fullDiskDelay : TimeSpan.Zero, Baseline(HealthCause.DiskSpace), elapsed, now);
         var networkBaseline = Baseline(HealthCause.Network);
         foreach (var other in _others.Values)
             other.Link.Add(other.TakeLinkDelay(elapsed), networkBaseline, elapsed, now);
     }
 
-    private TimeSpan DelayOf(DiskDelays disk) =>
-        disk.Stall >= config.MinStall ? Max(disk.Stall, disk.Probe) : disk.Probe;
+    private static TimeSpan DelayOf(DiskDelays disk, TimeSpan minStall) =>
+        disk.Stall >= minStall ? Max(disk.Stall, disk.Probe) : disk.Probe;
 
     /// <summary>A wait for the CPU prolongs all other measurements, so these must exceed it as well.</summary>
     private TimeSpan? Baseline(HealthCause cause) => PeerDelay(cause) is { } delay ? Max(delay, _cpu.Peak) : null;
 
-    /// <summary>Returns the upper median of the delays of the healthy peers; null if there are none.</summary>
+    /// <summary>
+    /// Returns the upper median of the peers' delays, without the long ones of degraded peers; null if none are left.
+    /// </summary>
     private TimeSpan? PeerDelay(HealthCause cause)
     {
-        var delays = _others.Values.Where(o => !o.IsDegraded).Select(o => o.DelayOf(cause)).Order().ToList();
+        var delays = _others
+            .Values.Where(o => !o.IsDegraded || o.DelayOf(cause) < config.MinDelay)
+            .Select(o => o.DelayOf(cause))
+            .Order()
+            .ToList();
         return delays.Count == 0 ? null : delays[delays.Count / 2];
     }
 
@@ -142,7 +145,7 @@ internal sealed class NodeHealth(HealthConfig config)
     {
         foreach (var cause in _causes)
         {
-            if (TrackerOf(cause) is not { HasLostTooMuch: true })
+            if (TrackerOf(cause) is not { HasLostTooMuch: true } || !MayBeDegradedBy(cause))
                 continue;
             if (Verdict is null)
                 _probation = NextProbation();
@@ -153,6 +156,18 @@ internal sealed class NodeHealth(HealthConfig config)
         _healthyFor += Min(elapsed, config.MaxLossPerSample);
         return _healthyFor < _probation ? Verdict : null;
     }
+
+    /// <summary>
+    /// A load that follows the leaders could slow one node after the other. So only a full or hung disk can degrade
+    /// more than half of the nodes.
+    /// </summary>
+    private bool MayBeDegradedBy(HealthCause cause)
+    {
+        var degraded = _others.Values.Count(other => other.IsDegraded) + 1;
+        return Verdict is not null || 2 * degraded <= _others.Count + 1 || cause == HealthCause.DiskSpace || IsDiskHung;
+    }
+
+    private bool IsDiskHung => Max(_writes.Peak, _reads.Peak) >= config.HangTime;
 
     /// <summary>A node that is slow only while it leads must not take its leaders back every few seconds.</summary>
     private TimeSpan NextProbation()
@@ -185,9 +200,13 @@ internal sealed class NodeHealth(HealthConfig config)
     {
         var report = new HealthReport { DelayMillis = { _causes.Select(PeakMillis) } };
         if (Verdict is { } verdict)
-            report.DegradedBy = verdict.Cause;
+        {
+            report.Level = IsDiskHung ? HealthLevel.Hung : HealthLevel.Degraded;
+            report.Cause = verdict.Cause;
+        }
+
         var hasDelays = report.DelayMillis.Max() >= config.MinReportedDelay.TotalMilliseconds;
-        return report.HasDegradedBy || hasDelays ? report : null;
+        return Verdict is not null || hasDelays ? report : null;
     }
 
     private uint PeakMillis(HealthCause cause) => (uint)(TrackerOf(cause)?.Peak.TotalMilliseconds ?? 0);
@@ -211,7 +230,7 @@ internal sealed class NodeHealth(HealthConfig config)
 
         public TimeSpan HeardAt { get; private set; }
 
-        public bool IsDegraded => _report is { HasDegradedBy: true };
+        public bool IsDegraded => _report is { Level: not HealthLevel.Healthy };
 
         public TimeSpan DelayOf(HealthCause cause) =>
             TimeSpan.FromMilliseconds(_report?.DelayMillis.ElementAtOrDefault((int)cause) ?? 0);

@@ -24,11 +24,15 @@ internal sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong pe
 
     public long WallTicks => store.WallTicks;
 
+    public HealthLevel Health => store.Health;
+
     /// <inheritdoc cref="StoreLiveness.DegradedBy"/>
     public HealthCause? DegradedBy => store.DegradedBy;
 
-    /// <summary>Returns whether another member of the region is on a degraded node.</summary>
-    public bool IsDegraded(ulong memberId) => store.IsDegraded(storeOf(memberId));
+    /// <summary>Returns the health of the node of another member of the region.</summary>
+    public HealthLevel HealthOf(ulong memberId) => store.HealthOf(storeOf(memberId));
+
+    public bool IsDegraded(ulong memberId) => HealthOf(memberId) != HealthLevel.Healthy;
 
     public ulong Promise(ulong leaderId, ulong term)
     {

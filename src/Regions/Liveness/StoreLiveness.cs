@@ -31,8 +31,10 @@ internal sealed class StoreLiveness(
     private readonly SortedSet<ulong> _leadersToTell = [];
     private volatile HealthReport? _health;
 
+    public HealthLevel Health => _health?.Level ?? HealthLevel.Healthy;
+
     /// <summary>Why this store's node is degraded; null if it isn't.</summary>
-    public HealthCause? DegradedBy => _health is { HasDegradedBy: true } health ? health.DegradedBy : null;
+    public HealthCause? DegradedBy => _health is { Level: not HealthLevel.Healthy } health ? health.Cause : null;
 
     public int SupportedStores
     {
@@ -77,32 +79,32 @@ internal sealed class StoreLiveness(
             store.AwaitsResponse |= wasSilent;
             Release(store.Audit.Receive(heartbeat));
             FollowEpochs(storeId, store);
-            FollowHealth(store, isDegraded: heartbeat.Health is { HasDegradedBy: true });
+            FollowHealth(store, heartbeat.Health?.Level ?? HealthLevel.Healthy);
             if (heartbeat.EchoedIncarnation != incarnation)
                 return null;
             return TimeSpan.FromTicks(Math.Max(0, now.Ticks - heartbeat.EchoedSentAt - heartbeat.EchoDelay));
         }
     }
 
-    /// <summary>Sets the report that heartbeats carry. If the node has become degraded, its leaders get a tick.</summary>
+    /// <summary>Sets the report that heartbeats carry. A new verdict gives the leaders a tick.</summary>
     public void SetHealth(HealthReport? health)
     {
         lock (_gate)
         {
-            var before = DegradedBy;
+            var before = (Health, DegradedBy);
             _health = health;
-            if (DegradedBy is null || DegradedBy == before)
+            if (DegradedBy is null || (Health, DegradedBy) == before)
                 return;
             foreach (var store in _stores.Values)
                 TellLeaders(store);
         }
     }
 
-    /// <summary>Returns whether another store's last heartbeat said that its node is degraded.</summary>
-    public bool IsDegraded(ulong storeId)
+    /// <summary>Returns the health of another store's node, as of its last heartbeat.</summary>
+    public HealthLevel HealthOf(ulong storeId)
     {
         lock (_gate)
-            return _stores.GetValueOrDefault(storeId) is { IsDegraded: true };
+            return _stores.GetValueOrDefault(storeId)?.Health ?? HealthLevel.Healthy;
     }
 
     /// <summary>Called once in each tick interval, however busy the store is.</summary>
@@ -178,12 +180,12 @@ internal sealed class StoreLiveness(
             onSupportChanged?.Invoke(storeId, store.GivenEpoch != 0);
     }
 
-    private void FollowHealth(OtherStore store, bool isDegraded)
+    private void FollowHealth(OtherStore store, HealthLevel health)
     {
-        // Leaders that have found no healthy successor may have one now.
-        if (store.IsDegraded && !isDegraded && DegradedBy is not null)
+        // Leaders that have found no healthier successor may have one now.
+        if (health < store.Health && health < Health)
             TellLeaders(store);
-        store.IsDegraded = isDegraded;
+        store.Health = health;
     }
 
     private void TellLeaders(OtherStore store) =>
@@ -265,7 +267,7 @@ internal sealed class StoreLiveness(
         public ulong GivenEpoch { get; set; }
         public ulong ReceivedEpoch { get; set; }
 
-        public bool IsDegraded { get; set; }
+        public HealthLevel Health { get; set; }
 
         public bool WasLost { get; set; }
 

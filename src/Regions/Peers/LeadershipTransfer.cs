@@ -1,3 +1,4 @@
+using System.IO.Hashing;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Metapb;
@@ -24,6 +25,12 @@ internal sealed class LeadershipTransfer(
     /// </summary>
     private const ulong MaxHandOverLag = 256;
 
+    private const int MaxBackoffDoublings = 5;
+
+    // The transfers that this peer has tried since its node became degraded, and the pause before the next one.
+    private int _evictionAttempts;
+    private int _backoffTicks;
+
     /// <summary>The term in which this peer was told to transfer its leadership.</summary>
     private ulong _handOverTerm;
 
@@ -43,17 +50,17 @@ internal sealed class LeadershipTransfer(
     public bool NeedsTicks => !HasHandedOver || MustLeaveDegradedNode;
 
     /// <summary>
-    /// True if this peer leads on a degraded node, and a healthy voter can take over. Otherwise a slow leader is better
-    /// than transfers that keep failing.
+    /// True if this peer leads on a degraded node, and a healthier voter can take over. Otherwise a slow leader is
+    /// better than transfers that keep failing.
     /// </summary>
     private bool MustLeaveDegradedNode =>
-        liveness.DegradedBy is { } cause && Successors().Any(IsGoodSuccessor) && CanElect(cause);
+        liveness.DegradedBy is { } cause && HealthierSuccessors().Any() && CanElect(cause);
 
     private bool HasSuccessor => replica.Region.Peers.Any(p => p.Id != replica.Self.Id && p.Role != PeerRole.Learner);
 
     public void Submit(TransferLeaderRequest request)
     {
-        if (liveness.IsDegraded(request.To.Id) && liveness.DegradedBy is null)
+        if (liveness.HealthOf(request.To.Id) > liveness.Health)
         {
             var reason = $"store {request.To.StoreId} is degraded, and leads no region until it has recovered";
             replica.Reply(request, RegionErrors.Other(reason));
@@ -74,19 +81,55 @@ internal sealed class LeadershipTransfer(
     {
         IsHandingOver = true;
         _handOverTerm = raft.Term;
-        Tick();
+        ContinueHandOver();
     }
 
     public void Tick()
     {
-        if (!raft.IsLeader || !(IsHandingOver || MustLeaveDegradedNode))
+        if (IsHandingOver)
+            ContinueHandOver();
+        else if (liveness.Health == HealthLevel.Healthy)
+            _evictionAttempts = _backoffTicks = 0;
+        else if (!raft.IsTransferring && MustLeaveDegradedNode)
+            LeaveDegradedNode();
+    }
+
+    private void ContinueHandOver()
+    {
+        if (!raft.IsLeader)
             return;
+        var candidates = Successors()
+            .OrderByDescending(HasCaughtUp)
+            .ThenBy(f => (liveness.HealthOf(f.Id), HandOverRank(f.Id)))
+            .ThenByDescending(f => f.MatchIndex);
+        TransferToFirst(candidates);
+    }
+
+    /// <summary>A transfer blocks the region's writes, so the pauses between failed attempts grow.</summary>
+    private void LeaveDegradedNode()
+    {
+        if (_backoffTicks > 0)
+        {
+            _backoffTicks--;
+            return;
+        }
+
+        var ranked = HealthierSuccessors()
+            .OrderBy(f => (liveness.HealthOf(f.Id), HandOverRank(f.Id), TieBreaker(f.Id)))
+            .ToList();
+        TransferToFirst(ranked.Skip(_evictionAttempts % ranked.Count));
+        var timeouts = (1 << Math.Min(_evictionAttempts, MaxBackoffDoublings)) - 1;
+        _backoffTicks = timeouts * replica.Config.Raft.ElectionTimeoutTicks;
+        _evictionAttempts++;
+    }
+
+    /// <summary>Spreads leaders over equal successors, whose ids have the same order in most regions.</summary>
+    private static ulong TieBreaker(ulong peerId) => XxHash3.HashToUInt64(BitConverter.GetBytes(peerId));
+
+    private void TransferToFirst(IEnumerable<FollowerStatus> candidates)
+    {
         requests.Proposer.ProposeOpenBatch();
         requests.Scheduler.ProposeMemoryLocks();
-        var candidates = Successors()
-            .OrderByDescending(IsGoodSuccessor)
-            .ThenBy(f => HandOverRank(f.Id))
-            .ThenByDescending(f => f.MatchIndex);
         foreach (var candidate in candidates)
         {
             if (raft.TransferLeader(candidate.Id) != Refusal.InvalidTarget)
@@ -97,8 +140,10 @@ internal sealed class LeadershipTransfer(
     private IEnumerable<FollowerStatus> Successors() =>
         raft.Followers.Where(f => f is { IsLearner: false, RecentlyActive: true, State: ReplicationState.Replicate });
 
-    private bool IsGoodSuccessor(FollowerStatus follower) =>
-        follower.MatchIndex + MaxHandOverLag >= raft.CommittedIndex && !liveness.IsDegraded(follower.Id);
+    private IEnumerable<FollowerStatus> HealthierSuccessors() =>
+        Successors().Where(f => HasCaughtUp(f) && liveness.HealthOf(f.Id) < liveness.Health);
+
+    private bool HasCaughtUp(FollowerStatus follower) => follower.MatchIndex + MaxHandOverLag >= raft.CommittedIndex;
 
     /// <summary>Returns whether a majority can vote. This peer does not count if its disk may hang.</summary>
     private bool CanElect(HealthCause cause) =>
@@ -130,13 +175,9 @@ internal sealed class LeadershipTransfer(
             return;
         var successors = raft
             .Followers.Where(f => f is { IsLearner: false, SilentChecks: < 2, State: ReplicationState.Replicate })
-            .OrderBy(f => (f.SilentChecks, f.Id < replica.Self.Id, f.Id))
+            .OrderBy(f => (liveness.HealthOf(f.Id), f.SilentChecks, f.Id < replica.Self.Id, f.Id))
             .ToList();
-        if (successors.Count == 0)
-            return;
-
-        requests.Proposer.ProposeOpenBatch();
-        requests.Scheduler.ProposeMemoryLocks();
-        raft.TransferLeader(successors[0].Id);
+        if (successors.Count > 0)
+            TransferToFirst(successors);
     }
 }

@@ -320,10 +320,7 @@ internal sealed class Peer
             Math.Max(Raft.TruncatedIndex, Storage.Segments.IndexKeeping(Replica.Config.Raft.MaxCachedLogBytes))
         );
         var lagging = Raft.Followers.Where(f =>
-            f.State != ReplicationState.Replicate
-            || f.SilentChecks >= 2
-            || f.MatchIndex < needed
-            || Liveness.IsDegraded(f.Id)
+            f.State != ReplicationState.Replicate || f.SilentChecks >= 2 || f.MatchIndex < needed
         );
         return new()
         {
@@ -332,6 +329,7 @@ internal sealed class Peer
             Term = Raft.Term,
             Leads = IsLeader,
             LaggingPeerIds = { lagging.Select(f => f.Id) },
+            DegradedPeerIds = { Raft.Followers.Select(f => f.Id).Where(Liveness.IsDegraded) },
         };
     }
 

@@ -87,17 +87,19 @@ internal sealed class ReplicaAvailability
         if (Name(_regions.Where(r => r.Leader is null)) is { } leaderless)
             yield return $"no leader has responded for {leaderless}";
         if (Name(NeedingStore(hasOtherMajority: true)) is { } weakened)
-            yield return $"{weakened} would have no majority, because other replicas are down or still catching up";
+            yield return $"{weakened} would have no majority, because other replicas are down, degraded or still catching up";
     }
 
-    /// <summary>Returns the regions that have no majority of up-to-date voters without the store.</summary>
+    /// <summary>Returns the regions that have no majority of healthy, up-to-date voters without the store.</summary>
     /// <param name="hasOtherMajority">
     /// Whether the other voters would be a majority if all of them were up to date.
     /// </param>
     private IEnumerable<RegionReplicas> NeedingStore(bool hasOtherMajority) =>
         _regions.Where(r =>
             r.Leader is not null
-            && !r.Region.IsMajority(p => p.Id != r.Own.Id && r.IsUpToDate(p))
+            && !r.Region.IsMajority(p =>
+                p.Id != r.Own.Id && r.IsUpToDate(p) && !r.Leader.DegradedPeerIds.Contains(p.Id)
+            )
             && r.Region.IsMajority(p => p.Id != r.Own.Id) == hasOtherMajority
         );
 

@@ -31,8 +31,8 @@ public class NodeHealthTests
     }
 
     [Theory]
-    [InlineData(0.4, "")]
-    [InlineData(0.6, "a: DiskReads")]
+    [InlineData(1.9, "")]
+    [InlineData(2, "a: DiskReads")]
     public void Stalled_read_counts_although_the_probe_is_fast(double stall, string expected)
     {
         A.Sample = new HealthSample { Reads = new DiskDelays(TimeSpan.Zero, Seconds(stall)) };
@@ -77,14 +77,33 @@ public class NodeHealthTests
     }
 
     [Theory]
-    [InlineData(0.05, "a: Cpu")]
-    [InlineData(0.9, "")]
-    public void Late_node_is_degraded_if_it_is_starved_but_not_if_it_is_busy(double usage, string expected)
+    [InlineData(false, "a: Cpu")]
+    [InlineData(true, "")]
+    public void Late_node_is_degraded_if_it_is_starved_but_not_if_it_is_busy(bool isBusy, string expected)
     {
         A.Lateness = Seconds(0.8);
         // Waiting for the CPU makes the disk and the network seem slow as well.
-        A.Sample = Syncs(0.8) with { CpuUsage = usage };
+        A.Sample = Syncs(0.8) with { IsBusy = isBusy };
         _roundTrip = (from, to) => from == A || to == A ? 0.8 : 0.001;
+        Assert.Equal(expected, Run(5));
+    }
+
+    [Fact]
+    public void Backlog_of_a_busy_store_is_not_blamed_on_its_network()
+    {
+        A.Sample = new HealthSample { QueueDelay = Seconds(0.5), IsBusy = true };
+        _roundTrip = (from, to) => from == A || to == A ? 0.5 : 0.001;
+        Assert.Equal("", Run(10));
+    }
+
+    [Theory]
+    [InlineData(1, "a: DiskWrites")]
+    [InlineData(2, "a: DiskWrites, b: DiskWrites")]
+    public void Second_node_of_three_is_degraded_only_if_its_disk_hangs(double sync, string expected)
+    {
+        A.Sample = Syncs(1);
+        Run(3);
+        B.Sample = Syncs(sync);
         Assert.Equal(expected, Run(5));
     }
 

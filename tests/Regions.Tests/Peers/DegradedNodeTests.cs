@@ -1,4 +1,6 @@
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Eraftpb;
+using TiKvActors.Regions.Stores;
 
 namespace TiKvActors.Regions.Tests.Peers;
 
@@ -82,15 +84,50 @@ public sealed class DegradedNodeTests
     }
 
     [Fact]
-    public void Degraded_follower_counts_as_lagging_so_that_no_other_node_is_safe_to_stop()
+    public void Hung_leader_leaves_for_a_node_that_is_only_degraded()
     {
-        Degrade(_followers[0], HealthCause.DiskWrites);
-        Assert.Equal([_followers[0].Peer.Self.Id], _leader.Peer.Report().LaggingPeerIds);
+        foreach (var follower in _followers)
+            Degrade(follower, HealthCause.Cpu);
+        Degrade(_leader, HealthCause.DiskReads, HealthLevel.Hung);
+        Assert.NotEqual(_leader, _cluster.LeaderOf(1));
     }
 
-    private void Degrade(PeerCluster.Replica replica, HealthCause cause)
+    [Fact]
+    public void Transfers_that_keep_failing_leave_most_of_the_time_for_writes()
     {
-        _cluster.Liveness[replica.StoreId].SetHealth(new HealthReport { DegradedBy = cause });
+        _cluster.IsLost = message => message.Message?.MsgType == MessageType.MsgTimeoutNow;
+        Degrade(_leader, HealthCause.Cpu);
+        var blockedTicks = 0;
+        for (var tick = 0; tick < 600; tick++)
+        {
+            _cluster.Tick();
+            blockedTicks += _leader.Peer.Raft.IsTransferring ? 1 : 0;
+        }
+
+        Assert.InRange(blockedTicks, 30, 100);
+    }
+
+    [Fact]
+    public void Degraded_follower_has_caught_up_but_no_other_node_is_safe_to_stop()
+    {
+        Degrade(_followers[0], HealthCause.DiskWrites);
+        var responses = _cluster
+            .Replicas.Select(r => new ReplicaReportsResponse
+            {
+                StoreId = r.StoreId,
+                IsComplete = true,
+                Replicas = { r.Peer.Report() },
+            })
+            .ToList();
+        var degraded = new ReplicaAvailability(_followers[0].StoreId, responses);
+        Assert.True(degraded.HasCaughtUp);
+        Assert.Empty(degraded.CheckSafeToStop());
+        Assert.NotEmpty(new ReplicaAvailability(_followers[1].StoreId, responses).CheckSafeToStop());
+    }
+
+    private void Degrade(PeerCluster.Replica replica, HealthCause cause, HealthLevel level = HealthLevel.Degraded)
+    {
+        _cluster.Liveness[replica.StoreId].SetHealth(new HealthReport { Level = level, Cause = cause });
         _cluster.Tick(3);
     }
 }

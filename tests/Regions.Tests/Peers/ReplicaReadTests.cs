@@ -28,7 +28,9 @@ public sealed class ReplicaReadTests
     {
         var leader = _cluster.Elect();
         var follower = Followers(leader)[0];
-        _cluster.Liveness[follower.StoreId].SetHealth(new HealthReport { DegradedBy = HealthCause.DiskReads });
+        _cluster
+            .Liveness[follower.StoreId]
+            .SetHealth(new HealthReport { Level = HealthLevel.Degraded, Cause = HealthCause.DiskReads });
         var get = GetFrom(follower);
         _cluster.Submit(follower, get);
         Assert.Equal(leader.Peer.Self, get.Outcome.Error!.NotLeader.Leader);

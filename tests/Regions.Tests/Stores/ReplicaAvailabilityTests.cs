@@ -9,7 +9,7 @@ namespace TiKvActors.Regions.Tests.Stores;
 public sealed class ReplicaAvailabilityTests
 {
     private const string Weakened =
-        "region 1 would have no majority, because other replicas are down or still catching up";
+        "region 1 would have no majority, because other replicas are down, degraded or still catching up";
 
     private readonly PeerCluster _cluster = new(3, c =>
         c with
