@@ -1,3 +1,4 @@
+using TiKvActors.Actors.Diagnostics;
 using Akka;
 using Akka.Actor;
 using Akka.Actor.Setup;
@@ -28,7 +29,8 @@ public sealed class TikvService
     private readonly Config _config;
     private readonly CancellationTokenSource _ended = new();
     private readonly IHostApplicationLifetime? _lifetime;
-    private readonly ILoggerFactory _loggers;
+    private readonly LogQueue _logQueue = new();
+    private readonly NodeLogger.Target _loggers;
     private readonly ILogger _log;
     private readonly Func<Task<TikvNode>>? _startShared;
     private readonly SafeShutdownGate? _stopWait;
@@ -51,10 +53,10 @@ public sealed class TikvService
         Func<Task<TikvNode>>? startShared = null
     )
     {
-        _loggers = loggers;
+        _loggers = new NodeLogger.Target(loggers, _logQueue);
         _lifetime = application?.GetService<IHostApplicationLifetime>();
         _startShared = startShared;
-        _log = loggers.CreateLogger(NodeLogger.Category);
+        _log = _loggers.CreateLogger(NodeLogger.Category);
         var logging = NodeLogger.ConfigFor(_log);
         var root = ContentRoot.Of(application);
         _options = options with
@@ -186,6 +188,7 @@ public sealed class TikvService
 
     private async Task StartNodeAsync()
     {
+        _logQueue.Start(_ended.Token);
         new ThreadPoolMonitor(_config.GetBoolean("tikv.resources.add-threads"), _log).Start(_ended.Token);
         await HostNameResolver.WaitAsync(_config, _log.HostNameUnresolved, _stopping.Token).ConfigureAwait(false);
         _node = await OpenNodeAsync().ConfigureAwait(false);
@@ -203,7 +206,7 @@ public sealed class TikvService
             [
                 new TikvClientSetup(_ => Client),
                 .. _options.Setups,
-                new NodeLogger.Target(_loggers),
+                _loggers,
                 NodeLogger.GuardFor(_log),
             ];
             return await TikvNode.StartAsync(_config, setups, StartActorsAsync).ConfigureAwait(false);
@@ -257,6 +260,8 @@ public sealed class TikvService
 
         await CloseClientAsync().ConfigureAwait(false);
         await _watching.ConfigureAwait(false);
+        if (_started is not null)
+            await _logQueue.FlushAsync().ConfigureAwait(false);
         await _ended.CancelAsync().ConfigureAwait(false);
     }
 
@@ -295,6 +300,7 @@ public sealed class TikvService
             _log.NodeLeft();
         }
 
+        await _logQueue.FlushAsync().ConfigureAwait(false);
         // The host may go on to stop on this thread, and then waits for this method.
         _ = Task.Run(_lifetime.StopApplication);
     }

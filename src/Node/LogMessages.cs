@@ -10,6 +10,7 @@ namespace TiKvActors.Node;
 /// </summary>
 internal static partial class LogMessages
 {
+    private const string MessagesDroppedText = "TKA195 Dropped {Count} log messages, because the log was blocked";
     private const string HostNameUnresolvedText = "TKA166 Waiting to start the actor system: {Reason}";
 
     /// <remarks>
@@ -50,6 +51,13 @@ internal static partial class LogMessages
             + "of .NET's pool are blocked. The node has added {AddedThreads}"
     )]
     public static partial void ThreadPoolStarved(this ILogger log, long waitedMs, int busyThreads, int addedThreads);
+
+    /// <remarks>Check the program that reads the node's output, or the application's logging providers.</remarks>
+    [LoggerMessage(195, LogLevel.Warning, MessagesDroppedText)]
+    public static partial void MessagesDropped(this ILogger log, long count);
+
+    public static string DescribeDroppedMessages(long count) =>
+        MessagesDroppedText.Replace("{Count}", $"{count}", StringComparison.Ordinal);
 
     public static void ShardNotWithLeader(
         this ILoggingAdapter log,

@@ -18,6 +18,9 @@ internal sealed class TestApplication : ILoggerProvider
 
     public ConcurrentQueue<(string Category, LogLevel Level, int Id, string Text)> Log { get; } = new();
 
+    /// <summary>The node's log blocks while this is reset.</summary>
+    public ManualResetEventSlim LogIsOpen { get; } = new(initialState: true);
+
     public static async Task<HealthReport> CheckHealthAsync(IHost host) =>
         await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
 
@@ -54,6 +57,11 @@ internal sealed class TestApplication : ILoggerProvider
             TState state,
             Exception? cause,
             Func<TState, Exception?, string> format
-        ) => application.Log.Enqueue((category, logLevel, id.Id, format(state, cause)));
+        )
+        {
+            if (category.StartsWith("TiKvActors.Node", StringComparison.Ordinal))
+                application.LogIsOpen.Wait();
+            application.Log.Enqueue((category, logLevel, id.Id, format(state, cause)));
+        }
     }
 }

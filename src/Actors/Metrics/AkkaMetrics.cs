@@ -27,6 +27,11 @@ internal static class AkkaMetrics
             "Messages to actors that have stopped or can't be reached; normal while a node is unavailable",
             () => deadLetters.Value
         );
+        metrics.Counter(
+            "tikv.log.dropped_messages",
+            "Log messages and audit records that the node's process has dropped, because their output was blocked",
+            () => LogQueue.Dropped.Value
+        );
         metrics.Gauge("akka.mailbox.messages", "Messages that wait in the mailboxes of the node's actors", () =>
             Mailboxes(root)
                 .GroupBy(m => m.Actor, m => m.Messages)

@@ -34,13 +34,15 @@ internal static class Tkv
             return ExitCode.BadUsage;
         }
 
+        // A node must not wait for the reader of its output.
+        var runsNode = args is ["server" or "playground", ..];
         return await RunAsync(
             root,
             args,
             new InvocationConfiguration
             {
-                Output = Console.Out,
-                Error = Console.Error,
+                Output = runsNode ? new QueuedConsoleWriter(Console.Out) : Console.Out,
+                Error = runsNode ? new QueuedConsoleWriter(Console.Error) : Console.Error,
                 ProcessTerminationTimeout = TimeSpan.FromSeconds(30),
             }
         );

@@ -27,7 +27,8 @@ internal sealed class Output(TextWriter results, TextWriter messages, bool json)
     /// <summary>Prints a message that must not be overlooked: in red on a terminal.</summary>
     public void Alert(string text)
     {
-        var isTerminal = ReferenceEquals(messages, Console.Error) && !Console.IsErrorRedirected;
+        var isConsole = messages is QueuedConsoleWriter || ReferenceEquals(messages, Console.Error);
+        var isTerminal = isConsole && !Console.IsErrorRedirected;
         Message(isTerminal ? $"\e[31m{text}\e[0m" : text);
         messages.Flush();
     }

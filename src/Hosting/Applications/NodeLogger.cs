@@ -1,3 +1,4 @@
+using TiKvActors.Actors.Diagnostics;
 using System.Globalization;
 using Akka.Actor;
 using Akka.Actor.Setup;
@@ -30,10 +31,10 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
     /// </summary>
     private static readonly int[] _routineIds = [106, 201, 206, 602, 603];
 
-    private readonly ILogger _own = Context.System.Settings.Setup.Get<Target>().Value.Loggers.CreateLogger(Category);
+    private readonly ILogger _own = Context.System.Settings.Setup.Get<Target>().Value.CreateLogger(Category);
     private readonly ILogger _akka = Context
         .System.Settings.Setup.Get<Target>()
-        .Value.Loggers.CreateLogger(AkkaCategory);
+        .Value.CreateLogger(AkkaCategory);
     private readonly LogFilterEvaluator _filter = Context.System.Settings.LogFilter;
 
     /// <summary>
@@ -117,8 +118,8 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
         };
 
     /// <summary>Passes the loggers to the actor system.</summary>
-    public sealed class Target(ILoggerFactory loggers) : Setup
+    public sealed class Target(ILoggerFactory loggers, LogQueue queue) : Setup
     {
-        public ILoggerFactory Loggers => loggers;
+        public ILogger CreateLogger(string category) => new QueuedLogger(loggers.CreateLogger(category), queue);
     }
 }

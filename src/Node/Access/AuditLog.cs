@@ -116,7 +116,7 @@ internal sealed partial class AuditLog(
         if (directory.Length == 0)
             return;
         var file = Path.Combine(directory, "audit", $"{name}.jsonl");
-        _ = files.AddAsync(file, () => Append(file, line, syncs: kind == Kind.Action));
+        _ = files.AddAsync(file, () => Append(file, line, syncs: kind == Kind.Action), line.Length * sizeof(char));
     }
 
     private static void Append(string path, string line, bool syncs)

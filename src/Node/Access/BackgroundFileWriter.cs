@@ -1,3 +1,5 @@
+using TiKvActors.Regions;
+using TiKvActors.Actors.Diagnostics;
 using System.Collections.Concurrent;
 using System.Threading.Channels;
 
@@ -7,14 +9,12 @@ namespace TiKvActors.Node.Access;
 internal sealed class BackgroundFileWriter
 {
     private const int MaxWaiting = 10_000;
+    private const long MaxWaitingBytes = 32 << 20;
 
     private static readonly TimeSpan _closeTimeout = TimeSpan.FromSeconds(2);
 
-    private readonly Channel<(string File, Action Write, TaskCompletionSource Ended)> _waiting = Channel.CreateBounded<(
-        string,
-        Action,
-        TaskCompletionSource
-    )>(MaxWaiting);
+    private readonly Channel<Job> _waiting = Channel.CreateBounded<Job>(MaxWaiting);
+    private readonly AtomicCounter _waitingBytes = new();
     private readonly ConcurrentDictionary<string, string> _failures = new();
     private readonly Action<string, Exception> _report;
     private readonly Task _writing;
@@ -30,12 +30,18 @@ internal sealed class BackgroundFileWriter
     public IEnumerable<string> Failures =>
         _failures.Select(failure => $"the node cannot write {failure.Key}: {failure.Value}");
 
+    /// <param name="bytes">The memory that the write holds while it waits.</param>
     /// <returns>A task that completes when the write has ended, even if it has failed.</returns>
-    public Task AddAsync(string file, Action write)
+    public Task AddAsync(string file, Action write, int bytes = 0)
     {
         var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        if (_waiting.Writer.TryWrite((file, write, ended)))
+        if (_waitingBytes.Value < MaxWaitingBytes && _waiting.Writer.TryWrite(new Job(file, write, bytes, ended)))
+        {
+            _waitingBytes.Add(bytes);
             return ended.Task;
+        }
+
+        LogQueue.Dropped.Add(1);
         _report(file, new IOException("the disk is too slow, or the node has stopped"));
         return Task.CompletedTask;
     }
@@ -49,7 +55,7 @@ internal sealed class BackgroundFileWriter
 
     private async Task WriteAllAsync()
     {
-        await foreach (var (file, write, ended) in _waiting.Reader.ReadAllAsync().ConfigureAwait(false))
+        await foreach (var (file, write, bytes, ended) in _waiting.Reader.ReadAllAsync().ConfigureAwait(false))
         {
             try
             {
@@ -62,7 +68,10 @@ internal sealed class BackgroundFileWriter
                 _report(file, e);
             }
 
+            _waitingBytes.Add(-bytes);
             ended.SetResult();
         }
     }
+
+    private sealed record Job(string File, Action Write, int Bytes, TaskCompletionSource Ended);
 }

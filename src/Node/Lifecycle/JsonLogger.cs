@@ -11,10 +11,9 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Node.Lifecycle;
 
 /// <summary>
-/// Prints a node's log as one JSON object per line (<c>tikv.monitoring.log-format</c>). It replaces Akka's printer for
-/// standard output, so it also gets what an actor system logs while it starts and stops. Thread-safe.
+/// Prints a node's log as one JSON object per line (<c>tikv.monitoring.log-format</c>). Thread-safe.
 /// </summary>
-internal sealed class JsonLogger : MinimalLogger
+internal sealed class JsonLogger : ConsoleLogger
 {
     private const string FormatKey = "tikv.monitoring.log-format";
     private const string Tcp = "akka.remote.dot-netty.tcp";
@@ -33,10 +32,7 @@ internal sealed class JsonLogger : MinimalLogger
     private readonly string _node = _starting ?? "";
 
     /// <summary>The setting with which Akka uses this class.</summary>
-    public static Config AkkaConfig { get; } =
-        ConfigurationFactory.ParseString(
-            $"akka.stdout-logger-class = \"{typeof(JsonLogger).FullName}, TiKvActors.Node\""
-        );
+    public static Config AkkaConfig { get; } = ConfigOf(typeof(JsonLogger));
 
     /// <summary>Returns whether a configuration asks for JSON.</summary>
     /// <exception cref="ConfigurationException">The format is unknown.</exception>
@@ -55,7 +51,7 @@ internal sealed class JsonLogger : MinimalLogger
     public static ActorSystem CreateSystem(Config config, Func<Config, ActorSystem> create)
     {
         if (!IsChosenIn(config))
-            return create(config);
+            return create(config.GetString(ClassKey, "") is { Length: > 0 } ? config : TextConfig.WithFallback(config));
         _starting = NetworkAddress.Join(
             config.GetString($"{Tcp}.public-hostname", "") is { Length: > 0 } host
                 ? host
@@ -76,10 +72,8 @@ internal sealed class JsonLogger : MinimalLogger
     /// <exception cref="FormatException">The message's arguments don't match its template.</exception>
     public static string Format(LogEvent entry, string node) => Format(entry, node, $"{entry.Message}");
 
-    protected override void Log(object message)
+    protected override void Print(LogEvent entry)
     {
-        if (message is not LogEvent entry)
-            return;
         try
         {
             if (Filter.ShouldTryKeepMessage(entry, out _))

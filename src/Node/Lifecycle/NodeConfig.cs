@@ -50,6 +50,7 @@ internal sealed record NodeConfig(Config Hocon, IReadOnlyList<Setup> Setups, Cli
         var origins = (setups.OfType<SettingOrigins>().LastOrDefault() ?? SettingOrigins.OfApplication)
             .WithDefaults(NodeOptions.Defaults)
             .WithDefaults(_withTls)
+            .WithDefaults(ConsoleLogger.TextConfig)
             .WithDefaults(JsonLogger.AkkaConfig);
         setups = [.. setups.Where(setup => setup is not SettingOrigins), origins, new NodeMonitoringData()];
         return new NodeConfig(config, grpc.Enabled ? [.. setups, grpc.Advertised] : [.. setups], grpc);
