@@ -1,4 +1,3 @@
-using TiKvActors.Actors.Diagnostics;
 using Akka;
 using Akka.Actor;
 using Akka.Actor.Setup;
@@ -8,6 +7,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Client;
 using TiKvActors.Client.Configuration;
 using TiKvActors.Hosting.Applications;

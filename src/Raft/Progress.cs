@@ -110,7 +110,7 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     /// <param name="hint">The last index at which the logs may agree.</param>
     public bool Reject(ulong rejected, ulong hint)
     {
-        if (State == ReplicationState.Snapshot)
+        if (State is ReplicationState.Snapshot or ReplicationState.Suspended)
             return false;
         if (State == ReplicationState.Replicate)
         {
@@ -155,6 +155,12 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
         DeliveredSnapshot = 0;
         PendingSnapshot = 0;
         Inflights.Clear();
+    }
+
+    public void BecomeSuspended()
+    {
+        State = ReplicationState.Suspended;
+        DeliveredSnapshot = 0;
     }
 
     public void SnapshotSent(ulong index) => PendingSnapshot = index;

@@ -423,6 +423,9 @@ internal sealed partial class RaftNode
 
     // ---- the leader: taking office, follow-ups, quorum checks and transfers
 
+    /// <inheritdoc cref="_termStartIndex"/>
+    public ulong TermStartIndex => _termStartIndex;
+
     private bool HasCommittedInTerm => CommittedIndex >= _termStartIndex;
 
     /// <summary>True if this peer leads and has applied everything that earlier leaders have committed.</summary>
@@ -444,7 +447,7 @@ internal sealed partial class RaftNode
     {
         if (!IsLeader)
             return LeaderId == 0 ? Refusal.NoLeader : Refusal.NotLeader;
-        if (to == Id || !_group.Voters.Contains(to) || SilenceOf(_progress[to]) >= AbsentChecks)
+        if (to == Id || !_group.Voters.Contains(to) || SilenceOf(_progress[to]) >= AbsentChecks || IsSuspended(to))
             return Refusal.InvalidTarget;
         if (_transferee == to)
             return Refusal.None;
@@ -509,7 +512,7 @@ internal sealed partial class RaftNode
             if (peer.Id == Id || !IsReachable(peer))
                 continue;
             var hasSent = SendAppends(peer);
-            var isStuck = !hasSent && peer.Match < LastIndex && peer.Match == peer.MatchAtFollowUp;
+            var isStuck = !hasSent && OwesEntries(peer) && peer.Match == peer.MatchAtFollowUp;
             peer.MatchAtFollowUp = peer.Match;
             if ((isStuck || IsInDoubt(peer)) && !IsUnresponsive(peer))
                 SendHeartbeat(peer);
@@ -792,14 +795,16 @@ internal sealed partial class RaftNode
     /// </summary>
     private static bool IsUnresponsive(Progress peer) => peer.SilentChecks >= AbsentChecks;
 
-    private bool OwesResponse(Progress peer) => peer.Match < LastIndex || IsInDoubt(peer);
+    private bool OwesResponse(Progress peer) => OwesEntries(peer) || IsInDoubt(peer);
+
+    private bool OwesEntries(Progress peer) => peer.Match < LastIndex && peer.State != ReplicationState.Suspended;
 
     /// <summary>Returns whether this leader needs more from the follower than the acknowledgement of entries.</summary>
     private bool IsInDoubt(Progress peer) =>
-        peer.State != ReplicationState.Replicate
+        peer.State is ReplicationState.Probe or ReplicationState.Snapshot
         || peer.PromisedEpoch != _liveness.SupportFrom(peer.Id).Epoch
         || peer.Id == _transferee
-        || (peer.SilentChecks > 0 && peer.Match == LastIndex)
+        || (peer.SilentChecks > 0 && !OwesEntries(peer))
         || (_roundReads.Count > 0 && peer.AckedRound < _round);
 
     private bool LacksCommit(Progress peer) => peer.SentCommit < Math.Min(peer.Match, PublicCommit);

@@ -190,7 +190,7 @@ internal sealed partial class RaftNode
     /// <summary>Returns what <paramref name="peer"/> needs now and may be sent.</summary>
     private SendStep NextStep(Progress peer)
     {
-        if (peer.Id == Id || peer.State == ReplicationState.Snapshot)
+        if (peer.Id == Id || peer.State is ReplicationState.Snapshot or ReplicationState.Suspended)
             return SendStep.Nothing;
         var hasUpdate =
             (peer.Next <= LastIndex && !HasDeferred(peer))
@@ -280,6 +280,29 @@ internal sealed partial class RaftNode
             }
             SendAppend(peer, message);
         }
+    }
+
+    // ---- leader: suspended followers
+
+    public bool IsSuspended(ulong id) => _progress.GetValueOrDefault(id)?.State == ReplicationState.Suspended;
+
+    /// <summary>
+    /// Stops sending entries to a follower, unless it is getting a snapshot. That is as safe as losing the messages.
+    /// The follower still votes and supports the lease, and the group can become idle without it.
+    /// </summary>
+    public void Suspend(ulong id)
+    {
+        if (_progress[id].State is ReplicationState.Snapshot or ReplicationState.Suspended)
+            return;
+        _progress[id].BecomeSuspended();
+        ForgetSpares();
+    }
+
+    /// <summary>Ends the suspension of a follower, if any.</summary>
+    public void Resume(ulong id)
+    {
+        if (IsSuspended(id))
+            _progress[id].BecomeProbe(_progress[id].Next);
     }
 
     // ---- leader: deferred appends
@@ -567,7 +590,11 @@ internal sealed partial class RaftNode
 
     private bool CanCommit() =>
         IsMajority(id =>
-            id == Id || (_progress[id].State != ReplicationState.Snapshot && SilenceOf(_progress[id]) < 2)
+            id == Id
+            || (
+                _progress[id].State is ReplicationState.Probe or ReplicationState.Replicate
+                && SilenceOf(_progress[id]) < 2
+            )
         );
 
     /// <summary>

@@ -613,4 +613,7 @@ internal enum ReplicationState
 
     /// <summary>No appends: the follower needs, or is getting, a snapshot.</summary>
     Snapshot,
+
+    /// <summary>Neither appends nor snapshots: see <see cref="RaftNode.Suspend"/>.</summary>
+    Suspended,
 }

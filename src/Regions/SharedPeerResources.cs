@@ -11,6 +11,8 @@ internal sealed record SharedPeerResources(WriteTimestampCache ProposedWrites)
 
     public StoreWritePressure Pressure { get; init; } = new();
 
+    public Func<StoreSpace> Space { get; init; } = () => StoreSpace.Unlimited;
+
     public RaftLogSpace RaftLogSpace { get; init; } = new(() => long.MaxValue);
 
     public EntryCacheBudget CachedLog { get; init; } = new(long.MaxValue);

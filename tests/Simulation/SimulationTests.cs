@@ -76,6 +76,21 @@ public class SimulationTests
     }
 
     [Fact]
+    public void Simulation_of_full_disks_finds_no_violation()
+    {
+        var level = SimLevel.Of("merges");
+        var coverage = new Coverage();
+        for (var seed = 1; seed <= Tier.Count(10, full: 500); seed++)
+        {
+            var result = level.Run(seed, "merges-full-disks", level.DefaultSteps, null);
+            coverage.Add(result.Coverage);
+            Assert.True(result.Failure is null, $"seed {seed}: {result.Failure}");
+        }
+
+        Assert.True(coverage["full disks: a follower is short of space"] > 0, $"{coverage}");
+    }
+
+    [Fact]
     public void Simulation_of_slow_disks_makes_progress()
     {
         var level = SimLevel.Of("stores");

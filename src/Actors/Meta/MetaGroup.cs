@@ -401,7 +401,8 @@ internal sealed class MetaGroup(
             new StoreCounters(),
             PeerDispatcher: "tikv.internal.dispatchers.store",
             id => $"member {id} of the meta group",
-            () => GroupId
+            () => GroupId,
+            UsesReserve: true
         );
         _peers = new PeerSupervisor(_host, role, settings, node);
         _tracker = new MemberTracker(_host, _peers.Store, _peers.Transport, _client, _admission, status, address);

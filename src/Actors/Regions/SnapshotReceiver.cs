@@ -82,7 +82,7 @@ internal sealed class SnapshotReceiver(
 
     private void OnChunk(SnapshotChunkResponse response)
     {
-        if (_pull!.Add(response, out var isNew) is { } failure)
+        if (_pull!.Add(response, store.Resources.Space(), out var isNew) is { } failure)
         {
             Fail(failure);
             return;

@@ -2,6 +2,7 @@ using Akka.Actor;
 using Akka.Event;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Regions;
 using TiKvActors.Storage.Resources;
 using TiKvActors.Storage.Stores;
 
@@ -12,7 +13,7 @@ internal sealed class DiskSpaceState
 {
     private volatile string? _full;
     private long _capacity;
-    private long _available;
+    private volatile StoreSpace _space = StoreSpace.Unlimited;
     private long _used;
     private int _sstFiles;
 
@@ -31,10 +32,13 @@ internal sealed class DiskSpaceState
     }
 
     /// <summary>The bytes that the store may still fill. There are none if it is <see cref="Full"/>.</summary>
-    public long Available
+    public long Available => Capacity > 0 ? Space.AvailableBytes : 0;
+
+    /// <summary>Unlimited until it is known.</summary>
+    public StoreSpace Space
     {
-        get => Volatile.Read(ref _available);
-        set => Volatile.Write(ref _available, value);
+        get => _space;
+        set => _space = value;
     }
 
     /// <inheritdoc cref="StoreEngines.UsedBytes"/>
@@ -62,6 +66,12 @@ internal sealed class DiskMonitor(string directory, DiskSettings settings, Store
 {
     private sealed record Poll;
 
+    private sealed record PollFreeSpace;
+
+    /// <summary>A fast disk can lose this much space within one interval. Closer to the reserve, it is polled more often.</summary>
+    private const long NearReserveBytes = 1L << 30;
+    private const int PollsNearReserve = 10;
+
     private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private bool _isFreeSpaceUnknown;
     private bool _hasWarnedOfSstFiles;
@@ -83,6 +93,8 @@ internal sealed class DiskMonitor(string directory, DiskSettings settings, Store
     {
         if (message is Poll)
             Measure();
+        else if (message is PollFreeSpace)
+            MeasureFreeSpace();
         else
             Unhandled(message);
     }
@@ -100,10 +112,16 @@ internal sealed class DiskMonitor(string directory, DiskSettings settings, Store
     {
         CountSstFiles();
         state.Used = engines.UsedBytes;
+        MeasureFreeSpace();
+    }
+
+    private void MeasureFreeSpace()
+    {
         long free;
         try
         {
             free = DiskSpace.FreeBytes(directory);
+            state.Space = new StoreSpace(free, settings.ReserveBytes);
             state.Capacity = DiskSpace.TotalBytes(directory);
             _isFreeSpaceUnknown = false;
         }
@@ -116,9 +134,10 @@ internal sealed class DiskMonitor(string directory, DiskSettings settings, Store
             return;
         }
 
+        if (state.Available < NearReserveBytes)
+            Timers.StartSingleTimer("free", new PollFreeSpace(), settings.CheckInterval / PollsNearReserve);
         var wasFull = state.Full is not null;
-        var isFull = free < settings.ReserveBytes;
-        state.Available = Math.Max(0, free - settings.ReserveBytes);
+        var isFull = state.Space.IsFull;
         state.Full = isFull
             ? $"the disk of {directory} has {free >> 20} MiB free, "
                 + $"less than the {settings.ReserveBytes >> 20} MiB of tikv.disk.reserve"

@@ -122,7 +122,8 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
         {
             Topology = new StoreTopology(storeId, tickInterval),
             Pressure = new StoreWritePressure(_settings.Budget.BacklogBytes),
-            RaftLogSpace = new RaftLogSpace(() => disk.Capacity > 0 ? disk.Available : long.MaxValue),
+            Space = () => _role.UsesReserve ? StoreSpace.Unlimited : disk.Space,
+            RaftLogSpace = new RaftLogSpace(() => disk.Space.AvailableBytes),
             CachedLog = _cachedLog,
             LockMemory = new MemoryQuota(_settings.Budget.LockBytes),
         };
@@ -131,7 +132,10 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
             Incarnation,
             () => DateTime.UtcNow.Ticks,
             LogSupport
-        );
+        )
+        {
+            Space = resources.Space,
+        };
         return new StoreContext(
             _role.Ident.ClusterId,
             config,

@@ -1,4 +1,3 @@
-using TiKvActors.Actors.Diagnostics;
 using System.Globalization;
 using Akka.Actor;
 using Akka.Actor.Setup;
@@ -6,6 +5,7 @@ using Akka.Configuration;
 using Akka.Dispatch;
 using Akka.Event;
 using Microsoft.Extensions.Logging;
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Nodes;
 using AkkaLevel = Akka.Event.LogLevel;
 using LogLevel = Microsoft.Extensions.Logging.LogLevel;
@@ -32,9 +32,7 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
     private static readonly int[] _routineIds = [106, 201, 206, 602, 603];
 
     private readonly ILogger _own = Context.System.Settings.Setup.Get<Target>().Value.CreateLogger(Category);
-    private readonly ILogger _akka = Context
-        .System.Settings.Setup.Get<Target>()
-        .Value.CreateLogger(AkkaCategory);
+    private readonly ILogger _akka = Context.System.Settings.Setup.Get<Target>().Value.CreateLogger(AkkaCategory);
     private readonly LogFilterEvaluator _filter = Context.System.Settings.LogFilter;
 
     /// <summary>

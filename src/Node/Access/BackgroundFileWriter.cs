@@ -1,7 +1,7 @@
-using TiKvActors.Regions;
-using TiKvActors.Actors.Diagnostics;
 using System.Collections.Concurrent;
 using System.Threading.Channels;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Regions;
 
 namespace TiKvActors.Node.Access;
 

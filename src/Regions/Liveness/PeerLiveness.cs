@@ -34,6 +34,21 @@ internal sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong pe
 
     public bool IsDegraded(ulong memberId) => HealthOf(memberId) != HealthLevel.Healthy;
 
+    /// <summary>The least <see cref="StoreSpace.AvailableBytes"/> of the followers' stores.</summary>
+    public long LeastAvailableBytes
+    {
+        get
+        {
+            var least = long.MaxValue;
+            foreach (var member in _followers)
+                least = Math.Min(least, member.Pair.Space.AvailableBytes);
+            return least;
+        }
+    }
+
+    public StoreSpace SpaceOf(ulong followerId) =>
+        Array.Find(_followers, member => member.Follower.PeerId == followerId).Pair?.Space ?? StoreSpace.Unlimited;
+
     public ulong Promise(ulong leaderId, ulong term)
     {
         if (_promise is not { Holds: true } || _promise.Follower.Term != term)

@@ -36,6 +36,9 @@ internal sealed class StoreLiveness(
     /// <summary>Why this store's node is degraded; null if it isn't.</summary>
     public HealthCause? DegradedBy => _health is { Level: not HealthLevel.Healthy } health ? health.Cause : null;
 
+    /// <summary>Returns the disk space that this store reports in its heartbeats.</summary>
+    public Func<StoreSpace> Space { get; init; } = () => StoreSpace.Unlimited;
+
     public int SupportedStores
     {
         get
@@ -61,6 +64,7 @@ internal sealed class StoreLiveness(
             var heartbeat = store.Pair.MakeHeartbeat(now, WallTicks);
             heartbeat.Health = _health;
             store.Audit.AddTo(heartbeat);
+            (heartbeat.FreeBytes, heartbeat.ReserveBytes) = Space();
             return heartbeat;
         }
     }

@@ -4,13 +4,14 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Liveness;
 
 /// <summary>
-/// The liveness support between this store and one other, in both directions. Only <see cref="Received"/> is
-/// thread-safe.
+/// The liveness support between this store and one other, in both directions. Only <see cref="Received"/> and
+/// <see cref="Space"/> are thread-safe.
 /// </summary>
 /// <param name="incarnation">The random id of this start of the store.</param>
 internal sealed class StoreSupportState(RaftConfig config, ulong incarnation)
 {
     private volatile LivenessSupport _received = LivenessSupport.None;
+    private volatile StoreSpace _space = StoreSpace.Unlimited;
 
     /// <summary>Epochs are counted from the incarnation, so that those of earlier starts don't return.</summary>
     private ulong _epochsBegun;
@@ -29,6 +30,9 @@ internal sealed class StoreSupportState(RaftConfig config, ulong incarnation)
     private int _ticksSinceEcho;
 
     public LivenessSupport Received => _received;
+
+    /// <summary>The disk space that the other store has reported last.</summary>
+    public StoreSpace Space => _space;
 
     /// <summary>The epoch in which this store supports the other one; 0 if it doesn't.</summary>
     public ulong GivenEpoch { get; private set; }
@@ -69,6 +73,8 @@ internal sealed class StoreSupportState(RaftConfig config, ulong incarnation)
         _otherSentAt = heartbeat.SentAt;
         _otherWallSentAt = heartbeat.WallSentAt;
         _heardAt = now;
+        if (heartbeat.FreeBytes != _space.FreeBytes || heartbeat.ReserveBytes != _space.ReserveBytes)
+            _space = new StoreSpace(heartbeat.FreeBytes, heartbeat.ReserveBytes);
         if (heartbeat.EchoedIncarnation == incarnation)
             ReceiveEcho(heartbeat);
         return true;

@@ -86,7 +86,7 @@ internal sealed class LogCompaction(
             var isCatchingUp =
                 follower.State == ReplicationState.Snapshot
                 || follower.PendingSnapshotIndex != 0
-                || follower.SilentChecks < 2;
+                || follower is { SilentChecks: < 2, State: not ReplicationState.Suspended };
             var limit =
                 isCatchingUp && !logSpace.IsExhausted
                     ? Math.Max(replica.Config.LogLimitBytes, replica.Config.CatchUpLogLimitBytes)

@@ -72,7 +72,9 @@ internal sealed class Peer
         _soft = new SoftState(Raft.LeaderId, Raft.Role, Raft.Term);
         Replica = new Replica(config, Raft, initial);
         OutgoingSnapshots = new OutgoingSnapshots(Replica, Raft, config, store.Topology);
-        _sender = new RaftSender(Replica, Raft, OutgoingSnapshots, initial.Segments);
+        _sender = new RaftSender(Replica, Raft, OutgoingSnapshots, initial.Segments, id =>
+            FollowerSpace!.MayUseReserve(id)
+        );
         Storage = new PeerStorage(Replica, Raft, _sender, initial);
         _backlog = new PeerBacklog(Raft, store.Pressure, Storage.Segments, store.RaftLogSpace);
         Validator = new RequestValidator(Replica, Raft, Liveness);
@@ -84,6 +86,7 @@ internal sealed class Peer
         Merge = new PeerMerge(Replica, Raft, Validator, Requests.Proposer, Removal, initial.Merge);
         Membership = new PeerMembership(Replica, Raft, Requests.Proposer, Merge);
         Compaction = new LogCompaction(Replica, Raft, Storage.Segments, Merge, store.RaftLogSpace);
+        FollowerSpace = new FollowerSpace(Replica, Raft, Liveness, Storage.Segments, Requests.Proposer, Merge, store);
     }
 
     public RaftNode Raft { get; }
@@ -111,6 +114,8 @@ internal sealed class Peer
     internal StalePeerDetector Removal { get; }
 
     internal LogCompaction Compaction { get; }
+
+    internal FollowerSpace FollowerSpace { get; }
 
     public PeerLiveness Liveness { get; }
 
@@ -186,7 +191,7 @@ internal sealed class Peer
             return;
         }
 
-        var error = Validator.Check(request);
+        var error = Validator.Check(request) ?? FollowerSpace.CheckRoom(request);
         if (Requests.Held.TryHold(request, error))
             return;
         if (error is not null)
@@ -291,6 +296,8 @@ internal sealed class Peer
 
         if (message.DelegatedSnapshot is { } delegated)
             OutgoingSnapshots.Step(message.FromPeer, delegated);
+        if (message.HasReplicaBytes)
+            FollowerSpace.OnReplicaMeasured(message.FromPeer.Id, message.ReplicaBytes);
         // A message without content asks whether its sender is still a member. This one is, so it needs no response: it
         // will hear from the next leader.
         if (message.Message is null)
@@ -345,6 +352,7 @@ internal sealed class Peer
         if (Replica.State == PeerState.Tombstone)
             return;
         Requests.Held.Tick();
+        FollowerSpace.Update();
         Raft.Tick(now);
         Requests.Tick(now);
         ReleaseThrottled(now);
@@ -403,6 +411,7 @@ internal sealed class Peer
 
         Requests.Proposer.ProposeOpenBatch();
         Requests.Reads.RequestReadIndex(now);
+        FollowerSpace.Update();
         var couldPersist = Storage.InFlight is null;
         if (Raft.HasReady)
             HandleReady(Raft.TakeReady(), now);

@@ -75,7 +75,7 @@ internal sealed class PeerMerge(
     public bool MustKeepLog => UnsettledIndex != 0 || IsStepPending || !raft.HasAppliedInTerm;
 
     /// <summary>The index of the merge entry in the region's log that all replicas have to store; 0 if none.</summary>
-    private ulong UnsettledIndex => UnsettledIndexOf(Region, _prepared);
+    public ulong UnsettledIndex => UnsettledIndexOf(Region, _prepared);
 
     private Region Region => replica.Region;
 

@@ -351,6 +351,9 @@ internal sealed class PeerReads(
                 )
                     Add(new FollowerRead(message, ReadIndexRequest.Parser.ParseFrom(entry.Data).StartTs));
                 return true;
+            case MessageType.MsgReadIndexResp when message.Reject:
+                FailReplicaReads();
+                return true;
             case MessageType.MsgReadIndexResp:
                 raft.Step(message, now);
                 OnReadIndexResponse(BinaryPrimitives.ReadUInt64LittleEndian(message.Context.Span), message.Index, now);
@@ -376,6 +379,8 @@ internal sealed class PeerReads(
                 Term = raft.Term,
                 Context = read.Message.Context,
                 Index = readIndex,
+                // A suspended follower would wait for that index in vain.
+                Reject = raft.IsSuspended(read.Message.From),
                 Commit = raft.CommitFor(read.Message.From),
             }
         );

@@ -24,7 +24,12 @@ internal sealed class Proposer(Replica replica, RaftNode raft, TxnScheduler sche
     /// <summary>The index of this peer's last proposal that may change which commands the region accepts.</summary>
     private ulong _lastAdminIndex;
 
+    private ProposeResult _lastData;
+
     public IReadOnlyList<RegionRequest> OpenBatch => _openBatch;
+
+    /// <summary>The index of the last proposal that adds data; 0 if there is none in the current term.</summary>
+    public ulong LastDataIndex => _lastData.Term == raft.Term ? _lastData.Index : 0;
 
     public void AddToBatch(RegionRequest request, IReadOnlyList<Request> mutations, int bytes, ulong gcSafePoint = 0)
     {
@@ -126,6 +131,8 @@ internal sealed class Proposer(Replica replica, RaftNode raft, TxnScheduler sche
             return;
         }
 
+        if (Array.Exists(requests, RequestValidator.AddsData))
+            _lastData = result;
         proposals.ReportGoneFromLog(result.Index);
         var cannotBeRefused = raft.HasAppliedInTerm && replica.AppliedIndex >= _lastAdminIndex;
         proposals.Add(result, requests, endsEarly: cannotBeRefused);

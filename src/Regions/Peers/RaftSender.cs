@@ -4,7 +4,13 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>Addresses the messages of a peer's Raft node to other stores, and adds them to the output.</summary>
-internal sealed class RaftSender(Replica replica, RaftNode raft, OutgoingSnapshots snapshots, LogEntryLocator segments)
+internal sealed class RaftSender(
+    Replica replica,
+    RaftNode raft,
+    OutgoingSnapshots snapshots,
+    LogEntryLocator segments,
+    Func<ulong, bool> mayUseReserve
+)
 {
     /// <summary>The senders of earlier messages, by peer id. An uninitialised peer knows no other peers.</summary>
     private readonly Dictionary<ulong, MetaPeer> _peersSeen = [];
@@ -23,6 +29,7 @@ internal sealed class RaftSender(Replica replica, RaftNode raft, OutgoingSnapsho
             return;
         var envelope = replica.MessageTo(to);
         envelope.Message = message;
+        envelope.MayUseReserve = mayUseReserve(message.To) || RaftNode.IsPeerSnapshot(message);
         // A peer snapshot means that no leader can be elected without it. Heartbeats tell a follower that a snapshot
         // has become urgent.
         if (message.MsgType is MessageType.MsgSnapshot or MessageType.MsgHeartbeat)

@@ -14,9 +14,9 @@ internal sealed class StalePeerDetector(Replica replica, RaftNode raft, PeerRequ
     private int _ticksWithoutLeader;
 
     /// <summary>
-    /// True while <see cref="CheckLeaderSilence"/> counts ticks. A learner with a promise is released if it is removed.
+    /// True while <see cref="CheckLeaderSilence"/> counts ticks. A peer with a promise is released if it is removed.
     /// </summary>
-    public bool NeedsTicks => !replica.IsInitialized || (replica.Self.Role == PeerRole.Learner && !raft.IsPromised);
+    public bool NeedsTicks => (!replica.IsInitialized || replica.Self.Role == PeerRole.Learner) && !raft.IsPromised;
 
     /// <summary>Fails all requests and requests the peer's destruction.</summary>
     public void BecomeTombstone()

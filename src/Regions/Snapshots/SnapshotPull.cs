@@ -90,6 +90,7 @@ internal sealed class SnapshotPull : IDisposable
         return _timeouts >= MaxTimeouts ? $"store {FromStoreId} does not respond" : null;
     }
 
+    /// <param name="space">The disk space of this store.</param>
     /// <param name="isNew">
     /// False for a duplicate response to a retried request. The caller then sends no new request.
     /// </param>
@@ -97,12 +98,14 @@ internal sealed class SnapshotPull : IDisposable
     /// Why the pull has failed; null if the next chunk can be requested or the snapshot is complete. After a failure
     /// the region's data is unchanged, and the leader offers a snapshot again.
     /// </returns>
-    public string? Add(SnapshotChunkResponse response, out bool isNew)
+    public string? Add(SnapshotChunkResponse response, StoreSpace space, out bool isNew)
     {
         isNew = false;
         _timeouts = 0;
         if (response.Error.Length > 0)
             return response.Error;
+        if (!space.Fits(response.Data.Length, _announcement.MayUseReserve))
+            return "the disk has too little free space above tikv.disk.reserve";
         var families = ColumnFamilies.Of(RegionId).Where(f => ColumnFamilies.NameOf(f) == response.Cf).ToList();
         if (families.Count == 0)
             return $"chunk {response.Chunk} is from column family {response.Cf}, which region {RegionId} does not use";

@@ -21,6 +21,8 @@ internal sealed class TestStores(RaftConfig config)
     /// <summary>How far the wall clock of each store is ahead of its monotonic clock.</summary>
     public Dictionary<ulong, TimeSpan> WallOffsets { get; } = [];
 
+    public Dictionary<ulong, StoreSpace> Spaces { get; } = [];
+
     public List<(ulong From, ulong To, StoreHeartbeat Heartbeat)> Sent { get; } = [];
 
     public StoreLiveness this[ulong id] => _stores.GetValueOrDefault(id) ?? Restart(id);
@@ -29,7 +31,10 @@ internal sealed class TestStores(RaftConfig config)
     {
         _stores[id] = new StoreLiveness(config, (ulong)_random.NextInt64(1, long.MaxValue), () =>
             (Now + WallOffsets.GetValueOrDefault(id)).Ticks
-        );
+        )
+        {
+            Space = () => Spaces.GetValueOrDefault(id, StoreSpace.Unlimited),
+        };
         return _stores[id];
     }
 

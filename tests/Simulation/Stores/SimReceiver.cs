@@ -46,7 +46,7 @@ internal sealed class SimReceiver
 
     private void OnChunk(SnapshotChunkResponse response)
     {
-        if (_pull!.Add(response, out var isNew) is { } failure)
+        if (_pull!.Add(response, _store.Space, out var isNew) is { } failure)
             Fail(failure);
         else if (isNew && _pull.IsComplete)
             Complete();

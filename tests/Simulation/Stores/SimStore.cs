@@ -130,6 +130,9 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     public TimeSpan? ReadsHangSince { get; private set; }
 
+    /// <summary>What the store takes its disk space to be. Its writes succeed regardless.</summary>
+    public StoreSpace Space { get; set; } = StoreSpace.Unlimited;
+
     public TimeSpan DiskLatency =>
         World.Now < DiskStallsUntil
             ? DiskStallsUntil - World.Now
@@ -166,6 +169,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         var resources = Cluster.Resources[Id] with
         {
             Pressure = new StoreWritePressure(Cluster.Profile.BacklogBytes),
+            Space = () => Space,
             // Every third store is short of space.
             RaftLogSpace = new RaftLogSpace(() => Id % 3 == 0 ? 8000 : long.MaxValue),
         };
@@ -205,7 +209,10 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             (ulong)World.Random.NextInt64(1, long.MaxValue),
             () => World.Now.Ticks,
             OnSupportChanged
-        );
+        )
+        {
+            Space = resources.Space,
+        };
         Context = new StoreContext(
             StoreCluster.ClusterId,
             Cluster.PeerConfig with

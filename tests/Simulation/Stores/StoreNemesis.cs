@@ -56,6 +56,7 @@ internal sealed class StoreNemesis
             (profile.LeaseWeight / 2, HangLeader),
             (profile.LeaseWeight / 2, FailLeader),
             (profile.DiskWeight / 4, StallDisk),
+            (profile.FullDiskWeight, FillDisk),
             (profile.MergeWeight, Merge),
             (profile.MergeWeight / 2, DisturbMerge),
         ];
@@ -85,6 +86,7 @@ internal sealed class StoreNemesis
         foreach (var store in _cluster.Stores)
         {
             store.DiskSlowness = store.ApplierSlowness = 1;
+            store.Space = StoreSpace.Unlimited;
             store.Resume();
             store.Start();
         }
@@ -198,6 +200,21 @@ internal sealed class StoreNemesis
         else
             store.DiskSlowness = 20;
         Later(1, 4, () => store.DiskSlowness = store.ApplierSlowness = 1);
+    }
+
+    /// <summary>Leaves a store no space, a part of its reserve, or a little more than that.</summary>
+    private void FillDisk()
+    {
+        const long reserve = 8000;
+        Count("full disk");
+        var store = _world.Pick(_cluster.Stores);
+        store.Space = new StoreSpace(_world.Pick([0, reserve / 3, reserve - 1, reserve + 300]), reserve);
+        Later(1, 10, () =>
+        {
+            if (_cluster.Leaders().Any(l => l.Shell.Peer!.FollowerSpace.NeedsCheck))
+                _world.Coverage.Count("full disks: a follower is short of space");
+            store.Space = StoreSpace.Unlimited;
+        });
     }
 
     private void StopPd()

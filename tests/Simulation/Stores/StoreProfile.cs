@@ -28,6 +28,7 @@ internal sealed record StoreProfile
     /// <summary>If this is 0, the run has no faults at the fail points of merges either.</summary>
     public double MergeWeight { get; init; }
     public double DiskWeight { get; init; } = 1;
+    public double FullDiskWeight { get; init; }
     public double QuietWeight { get; init; } = 1;
     public double GetShare { get; init; } = 0.35;
 
@@ -216,6 +217,17 @@ internal sealed record StoreProfile
             MergeWeight = 8,
             FaultInterval = 0.6,
             ThinkTime = 4,
+        },
+        new()
+        {
+            Name = "merges-full-disks",
+            NeedsName = true,
+            HasImports = true,
+            FullDiskWeight = 10,
+            MergeWeight = 4,
+            SplitWeight = 4,
+            CrashWeight = 1,
+            PointWeight = 2,
         },
         new()
         {

@@ -95,7 +95,7 @@ internal sealed class ImportedSstFiles(
             if (!Has(files))
             {
                 _held = message;
-                Pull(message.FromPeer, files);
+                Pull(message.FromPeer, files, message.MayUseReserve);
                 return;
             }
 
@@ -115,7 +115,7 @@ internal sealed class ImportedSstFiles(
                 Send(from, files, State.Staged);
                 break;
             case State.Wanted when files.Term == raft.Term && replica.IsInitialized:
-                Pull(from, files);
+                Pull(from, files, mayUseReserve: false);
                 break;
             case State.Failed when _logged.ContainsKey(IdOf(files)) && !_isChecking:
                 Check(IdOf(files), from.Id);
@@ -163,6 +163,9 @@ internal sealed class ImportedSstFiles(
         Delete([.. gone.Select(entry => entry.Key), .. expired.Select(files => files.Key)]);
     }
 
+    /// <summary>Deletes the files that wait for an entry, because the leader has suspended this follower.</summary>
+    public void AbandonWaiting() => Delete([.. _waiting.Keys]);
+
     /// <summary>Returns whether Raft may add the message's entries to the log.</summary>
     private bool Appends(RaftMessage envelope) =>
         envelope is { FromPeer: not null, Message: { MsgType: MessageType.MsgAppend } append }
@@ -171,12 +174,19 @@ internal sealed class ImportedSstFiles(
         && append.Index >= raft.CommittedIndex
         && raft.TermAt(append.Index) == append.LogTerm;
 
-    private void Pull(MetaPeer from, ImportedFiles files)
+    private void Pull(MetaPeer from, ImportedFiles files, bool mayUseReserve)
     {
         // The leader repeats its message.
         if (_pull is not null || _deletions > 0 || snapshot.IsPulling)
             return;
+        if (!context.Resources.Space().Fits(files.FileBytes, mayUseReserve))
+        {
+            Send(from, files, State.NoSpace);
+            return;
+        }
+
         _pull = NewMessage(from, replica.Self, files, State.Wanted);
+        _pull.MayUseReserve = mayUseReserve;
         // A client waits for an import, and limits its rate.
         _pull.SnapshotIsUrgent = true;
         transport.TellStore(new StoreMessage.PullSnapshot(_pull));

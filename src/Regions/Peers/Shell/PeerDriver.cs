@@ -37,6 +37,7 @@ internal sealed class PeerDriver
     private readonly ImportedSstFiles _files;
     private readonly SstIngester _ingestions;
     private readonly SstUploads _uploads;
+    private readonly ReplicaSizeReporter _replicaSize;
 
     // The peer, and those of its parts that the driver calls.
     private readonly Peer _peer;
@@ -91,6 +92,7 @@ internal sealed class PeerDriver
             transport
         );
         _truncator = truncator;
+        _replicaSize = new ReplicaSizeReporter(_replica, peer.Storage.Segments, workers);
         _files = new ImportedSstFiles(
             context,
             peer,
@@ -121,7 +123,7 @@ internal sealed class PeerDriver
     /// <inheritdoc cref="SplitChecker.NeedsCheck"/>
     public bool NeedsSizeCheck => _splitChecker.NeedsCheck;
 
-    public bool NeedsLogCheck => _compaction.NeedsCheck;
+    public bool NeedsLogCheck => _compaction.NeedsCheck || _peer.FollowerSpace.NeedsCheck;
 
     /// <summary>Whether the peer has transferred its leadership, and has sent all messages for that.</summary>
     public bool HasHandedOver => _transfer.HasHandedOver && !_peer.HasOutput;
@@ -336,6 +338,10 @@ internal sealed class PeerDriver
                 _files.Step(from, staging);
                 _uploads.Step(from, staging);
                 break;
+            case RaftMessage { WantsReplicaBytes: true, FromPeer: { } from } when from.Id == _raft.LeaderId:
+                _files.AbandonWaiting();
+                _replicaSize.OnRequested(from);
+                break;
             case RaftMessage raft:
                 _files.Step(raft);
                 _reporter.FollowReplicas();
@@ -350,6 +356,7 @@ internal sealed class PeerDriver
                 OnTick();
                 break;
             case PeerMessage.CheckLog:
+                _peer.FollowerSpace.Check();
                 _compaction.CheckSmallLog();
                 break;
             case PeerMessage.CheckSize:
@@ -366,6 +373,7 @@ internal sealed class PeerDriver
                 OnDecided(decided);
                 break;
             case SplitCheckResult measured:
+                _replicaSize.OnMeasured(measured.Size.Bytes);
                 _splitChecker.OnMeasured(measured);
                 _reporter.UpdateLeadership();
                 break;
@@ -404,6 +412,7 @@ internal sealed class PeerDriver
                 break;
         }
 
+        _peer.FollowerSpace.RegionBytes = _size.IsKnown ? _size.Size.Bytes : null;
         _reads.PublishProgress();
         return true;
     }

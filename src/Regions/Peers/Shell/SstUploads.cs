@@ -190,7 +190,9 @@ internal sealed class SstUploads(
     {
         var awaited = raft
             .Followers.Where(f =>
-                f.State != ReplicationState.Snapshot && f.SilentChecks < 2 && !upload.Responses.ContainsKey(f.Id)
+                f.State is ReplicationState.Probe or ReplicationState.Replicate
+                && f.SilentChecks < 2
+                && !upload.Responses.ContainsKey(f.Id)
             )
             .Select(f => RegionTransitions.FindPeer(replica.Region, f.Id))
             .OfType<MetaPeer>()
@@ -202,9 +204,17 @@ internal sealed class SstUploads(
         if (hasMajority && (awaited.Count == 0 || isLate))
             Propose(upload, upload.Files!);
         else if (awaited.Count == 0)
-            Abort(upload, Lost("too few replicas have received its files"));
+            Abort(upload, NoMajority(upload));
         else
             awaited.ForEach(follower => entryFiles.Send(follower, upload.Files!, State.Wanted));
+    }
+
+    private Error NoMajority(Upload upload)
+    {
+        var full = upload.Responses.FirstOrDefault(response => response.Value == State.NoSpace).Key;
+        return full == 0
+            ? Lost("too few replicas have received its files")
+            : FollowerSpace.DiskFullError(replica, full);
     }
 
     private void Propose(Upload upload, ImportedFiles files)

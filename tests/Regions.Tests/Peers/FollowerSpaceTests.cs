@@ -1,0 +1,135 @@
+using TiKvActors.Protocol.RaftCmdpb;
+
+namespace TiKvActors.Regions.Tests.Peers;
+
+public sealed class FollowerSpaceTests
+{
+    private static readonly StoreSpace _fullDisk = new(FreeBytes: 99_000, ReserveBytes: 100_000);
+
+    private readonly PeerCluster _cluster = new(3, c =>
+        c with
+        {
+            LogCompactionThresholdBytes = 2_000,
+            LogLimitBytes = 8_000,
+        }
+    );
+    private readonly PeerCluster.Replica _leader;
+    private readonly PeerCluster.Replica _full;
+    private readonly PeerCluster.Replica _other;
+
+    public FollowerSpaceTests()
+    {
+        _leader = _cluster.Elect();
+        _full = _cluster.Replicas.First(r => !r.Peer.IsLeader);
+        _other = _cluster.Replicas.Last(r => !r.Peer.IsLeader);
+        _leader.Peer.FollowerSpace.RegionBytes = 30_000;
+        Put("old");
+        SetSpace(_full, _fullDisk);
+    }
+
+    private int FullRows => _cluster.Stores[_full.StoreId].Data.Count;
+
+    [Fact]
+    public void Full_follower_gets_no_data_and_costs_neither_messages_nor_a_long_log()
+    {
+        PutMany(100);
+        _cluster.Tick(30);
+        var sent = _cluster.MessagesSent;
+        _cluster.Tick(100);
+
+        Assert.Equal((1, 0, sent), (FullRows, _leader.SnapshotsMade, _cluster.MessagesSent));
+        Assert.InRange(_leader.Peer.Storage.Segments.TotalBytes, 0, 8_000);
+    }
+
+    [Fact]
+    public void Full_follower_gets_deletions()
+    {
+        Delete("old");
+        Assert.Equal(0, FullRows);
+    }
+
+    [Theory]
+    [InlineData(3, 0)]
+    [InlineData(100, 1)]
+    public void Follower_catches_up_when_it_has_room_again(int writes, int snapshots)
+    {
+        PutMany(writes);
+        SetSpace(_full, StoreSpace.Unlimited);
+        _leader.Peer.FollowerSpace.Check();
+        _cluster.Tick(10);
+        Assert.Equal((writes + 1, snapshots), (FullRows, _leader.SnapshotsMade));
+    }
+
+    [Theory]
+    [InlineData(0, 50_000, 1)]
+    [InlineData(30_000, 50_000, 1)]
+    [InlineData(50_000, 50_000, 0)]
+    [InlineData(90_000, 500_000, 0)]
+    public void Full_follower_gets_a_snapshot_only_if_it_frees_space_and_fits(
+        long regionBytes,
+        long replicaBytes,
+        int snapshots
+    )
+    {
+        PutMany(3);
+        _leader.Peer.FollowerSpace.RegionBytes = regionBytes;
+        _leader.Peer.FollowerSpace.OnReplicaMeasured(_full.Peer.Self.Id, replicaBytes);
+        _cluster.Tick(10);
+        Assert.Equal((snapshots, 1 + (3 * snapshots)), (_leader.SnapshotsMade, FullRows));
+    }
+
+    [Theory]
+    [InlineData(3, false)]
+    [InlineData(100, false)]
+    [InlineData(3, true)]
+    [InlineData(100, true)]
+    public void Leader_refuses_data_but_commits_deletions_if_no_majority_has_room(int writes, bool isOtherDown)
+    {
+        PutMany(writes);
+        if (isOtherDown)
+            _cluster.CutOff(_other.StoreId);
+        SetSpace(_other, _fullDisk);
+        var last = _leader.Peer.Raft.LastIndex;
+
+        Assert.NotNull(Put("refused").Outcome.Error?.DiskFull);
+        Assert.Equal(last, _leader.Peer.Raft.LastIndex);
+        Delete("old");
+        Assert.Equal(writes, _cluster.Stores[_leader.StoreId].Data.Count);
+    }
+
+    private void SetSpace(PeerCluster.Replica replica, StoreSpace space)
+    {
+        _cluster.Tick(10);
+        _cluster.Liveness.Spaces[replica.StoreId] = space;
+        _cluster.Tick(10);
+    }
+
+    private void PutMany(int count)
+    {
+        for (var i = 0; i < count; i++)
+        {
+            Put($"k{i}");
+            // The write commits without waiting for a tick.
+            Assert.Equal(i + 2, _cluster.Stores[_leader.StoreId].Data.Count);
+            _cluster.Tick();
+        }
+    }
+
+    private TestWrite Put(string key)
+    {
+        var write = TestWrite.Put(_leader, key, new string('x', 200));
+        _cluster.Submit(_leader, write);
+        return write;
+    }
+
+    private void Delete(string key)
+    {
+        var deletion = new Request
+        {
+            CmdType = CmdType.Delete,
+            Delete = new() { Key = Requests.Bytes(key) },
+        };
+        _cluster.Submit(_leader, new TestWrite(_leader.Context(), TimeSpan.MaxValue, deletion));
+        _cluster.Tick(10);
+    }
+}
