@@ -226,13 +226,14 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
         var isPlain = ApiV1Requests.IsApiV1(message, store.Keys.ApiVersion);
         if (isPlain || context is null or { RegionId: 0 })
         {
-            if (!_routed.TryEnter())
+            var bytes = isPlain ? 0 : message.CalculateSize();
+            if (!_routed.TryEnter(bytes))
             {
                 responder.Respond(Busy(message, $"this node is already routing {_routed.InFlight} requests"));
                 return;
             }
 
-            responder = new AdmittedResponder(responder, _routed);
+            responder = new AdmittedResponder(responder, _routed, bytes);
         }
 
         var scope = new RequestScope(responder, store.Keys.ApiVersion, MaxResponseBytes(context), _events);

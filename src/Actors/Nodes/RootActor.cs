@@ -247,7 +247,11 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
         var node = new NodeState(opened.Engines, owner.Snapshots, clock, extension.Counters, extension.Disk, store)
         {
             Requests = new AdmissionControl(_settings.Gateway.MaxRequests, _settings.Gateway.MaxRequestsBytes),
-            RoutedRequests = new AdmissionControl(_settings.Gateway.MaxRoutedRequests),
+            // Requests that wait for another store must leave room for those to this one.
+            RoutedRequests = new AdmissionControl(
+                _settings.Gateway.MaxRoutedRequests,
+                _settings.Gateway.MaxRequestsBytes / 2
+            ),
             RequestMonitor = extension.RequestMonitor,
             ResponseMemory = extension.ResponseMemory,
             ReportRemoval = removal => status.Removed.TrySetResult(removal),

@@ -69,14 +69,22 @@ internal sealed class CachedRegion(Region region, ByteString start, ByteString e
     {
         if (_target.Id != asked.Id)
             return;
-        var voters = Region.Peers.Where(IsVoter).ToList();
-        var next = voters.FindIndex(p => p.Id == asked.Id) + 1;
-        var inTurn = voters.Skip(next).Concat(voters.Take(next)).DefaultIfEmpty(asked).ToList();
+        var inTurn = VotersAfter(asked);
         ulong[] tried = [.. _tried, asked.Id];
         _tried = tried = inTurn.TrueForAll(p => tried.Contains(p.Id)) ? [asked.Id] : tried;
         _target = inTurn.MinBy(p =>
             (tried.Contains(p.Id), siteOf is not null && siteOf(p.StoreId) == siteOf(asked.StoreId))
         )!;
+    }
+
+    /// <summary>Sends further requests to the next voter whose store is not suspect, if any.</summary>
+    /// <returns>That voter, or else <paramref name="suspect"/>.</returns>
+    public Peer SwitchAwayFrom(Peer suspect, Func<ulong, bool> isSuspect)
+    {
+        var next = VotersAfter(suspect).Find(p => !isSuspect(p.StoreId)) ?? suspect;
+        _tried = [];
+        _target = next;
+        return next;
     }
 
     /// <returns>
@@ -85,6 +93,13 @@ internal sealed class CachedRegion(Region region, ByteString start, ByteString e
     public bool CountFailure() => Interlocked.Increment(ref _failures) == Region.Peers.Count + 1;
 
     public void ForgetFailures() => Volatile.Write(ref _failures, 0);
+
+    private List<Peer> VotersAfter(Peer peer)
+    {
+        var voters = Region.Peers.Where(IsVoter).ToList();
+        var next = voters.FindIndex(p => p.Id == peer.Id) + 1;
+        return [.. voters.Skip(next).Concat(voters.Take(next)).DefaultIfEmpty(peer)];
+    }
 
     private static bool IsVoter(Peer peer) => peer.Role != PeerRole.Learner;
 }

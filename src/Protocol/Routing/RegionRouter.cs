@@ -17,6 +17,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
     );
 
     private readonly StoreCache _stores = new(pd, environment);
+    private readonly SuspectStores _suspects = new(environment.Time);
     private readonly SingleFlight _loads = new();
 
     public RegionCache Cache { get; } = new();
@@ -133,7 +134,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
         // The choice needs the sites of the stores, which come with their addresses.
         if (replicas is not null)
             await _stores.AddressOfAsync(call, region.Target.StoreId).ConfigureAwait(false);
-        var peer = replicas?.Choose(region, context, _stores) ?? region.Target;
+        var leader = _suspects.Choose(region, call);
+        var peer = replicas?.Choose(region, context, _stores) ?? leader;
         if (await _stores.AddressOfAsync(call, peer.StoreId).ConfigureAwait(false) is not { } address)
         {
             await OnNoAddressAsync(call, region, peer).ConfigureAwait(false);
@@ -171,6 +173,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
 
         if (replicas is not null)
             _stores.RecordResponse(peer.StoreId, environment.Time.GetElapsedTime(sentAt));
+        _suspects.RecordResponse(peer.StoreId, response.RegionError, sentAt);
         if (response.RegionError is { } error)
         {
             await OnRegionErrorAsync(call, error, region, peer).ConfigureAwait(false);
@@ -260,6 +263,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
         // the failure.
         if (!isCutShort || !(call.FailedOnLock || call.FailedOnTls))
             call.Failed(isTlsFailure ? FailureKind.Tls : FailureKind.NoLeader, text);
+        _suspects.Add(peer.StoreId);
         _stores.MarkSilent(peer.StoreId);
         _stores.RefreshInBackground();
         NoteFailure(region);
