@@ -15,6 +15,7 @@ internal sealed class ReplicaChecker(ClusterView view)
     public const string ReplaceRemoved = "replace-removed-replica";
     public const string ReplaceDown = "replace-down-replica";
     public const string ReplaceMisplaced = "replace-misplaced-replica";
+    public const string ReplaceFull = "replace-full-replica";
     public const string AddReplica = "add-replica";
     public const string RemoveExtra = "remove-extra-replica";
     public const string ImproveLocation = "improve-location";
@@ -25,7 +26,7 @@ internal sealed class ReplicaChecker(ClusterView view)
         var region = info.Region;
         var rules = view.RulesOf(region);
         var unhealthy = view.Health.UnhealthyOf(region);
-        if ((unhealthy.Count == 0 && IsHealthy(region, rules)) || region.IsJoint())
+        if ((unhealthy.Count == 0 && IsHealthy(region, rules) && FindFullVoter(info) is null) || region.IsJoint())
             return null;
         var learners = view.WantedLearners(info);
         var voters = region.Peers.Where(p => p.Role == PeerRole.Voter).Select(p => p.StoreId).Order().ToList();
@@ -88,6 +89,8 @@ internal sealed class ReplicaChecker(ClusterView view)
 
         if (staying.Count > needed && view.Config.RemoveExtraReplica)
             return RemoveVoter(info, fit, staying, needed);
+        if (LeaveFullStore(info, fit, staying) is { } move)
+            return move;
         if (learners.Count < view.LearnerFit(region).Wanted)
             return AddLearner(info, staying, learners);
         return staying.Count == needed && fit.Locations.Count > 0 ? Spread(info, fit, staying) : null;
@@ -303,6 +306,21 @@ internal sealed class ReplicaChecker(ClusterView view)
     }
 
     private static bool IsPending(TrackedRegion info, ulong storeId) => info.Pending.Any(p => p.StoreId == storeId);
+
+    /// <summary>Returns the store of a voter that has no room to catch up. Balancers skip such a region.</summary>
+    private ulong? FindFullVoter(TrackedRegion info) =>
+        info.Pending.FirstOrDefault(p => p.Role == PeerRole.Voter && view.IsFull(p.StoreId))?.StoreId;
+
+    private OperatorGoal? LeaveFullStore(TrackedRegion info, RuleFit fit, List<ulong> staying)
+    {
+        if (FindFullVoter(info) is not { } full)
+            return null;
+        var others = staying.FindAll(id => id != full);
+        if (BestStore(info, others, fit) is not { } target)
+            return null;
+        var goal = Goal(info.Region, ReplaceFull, $"store {full} has no room to catch up", [.. others, target]);
+        return goal with { IsRepair = false, OriginalStores = staying };
+    }
 
     private OperatorGoal? Spread(TrackedRegion info, RuleFit fit, List<ulong> staying)
     {

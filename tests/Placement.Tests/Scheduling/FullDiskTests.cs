@@ -163,4 +163,16 @@ public sealed class FullDiskTests
         var ended = Assert.Single(cluster.Operators);
         Assert.Equal((OperatorStatus.Cancel, Reason), (ended.Status, ended.Detail));
     }
+
+    [Fact]
+    public void Replica_that_lags_on_a_full_store_moves_to_a_store_with_room()
+    {
+        var cluster = new SimulatedCluster(FourStores + "region 1 2 3");
+        cluster.Lagging.Add(3);
+        SetAvailable(cluster, 0, storeId: 3);
+
+        cluster.Run(TimeSpan.FromMinutes(1));
+
+        Assert.Equal("1 2 4", cluster.Regions);
+    }
 }
