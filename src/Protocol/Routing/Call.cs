@@ -50,7 +50,7 @@ internal sealed class Call
     /// <summary>True in the call's first second, or in the first quarter of its timeout if that is shorter.</summary>
     public bool IsNew => (_shared.Timeout - Remaining).TotalSeconds < Math.Min(1, _shared.Timeout.TotalSeconds / 4);
 
-    /// <summary>The leader to which a store has last redirected this call or part; null if none.</summary>
+    /// <summary>The leader to which a store has redirected the last attempt; null if none.</summary>
     public Metapb.Peer? NamedLeader { get; private set; }
 
     private bool IsWrite => _kind is RetrySafety.IdempotentWrite or RetrySafety.ConditionalWrite;
@@ -131,8 +131,7 @@ internal sealed class Call
     public void Failed(FailureKind problem, string text, Protocol.Errorpb.Error? error = null)
     {
         Interlocked.Increment(ref _shared.FailedAttempts);
-        if (problem != FailureKind.ServerIsBusy)
-            NamedLeader = error?.NotLeader?.Leader;
+        NamedLeader = error?.NotLeader?.Leader;
         _shared.Last = new AttemptFailure(problem, text, error);
         _shared.Environment.OnAttemptFailed(_shared.Operation, problem, text);
     }

@@ -156,6 +156,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
         }
         catch (Exception e) when (e is OperationCanceledException or StoreUnreachableException)
         {
+            _suspects.RecordWastedAttempt(peer.StoreId, sentAt);
             await OnNoResponseAsync(
                     call,
                     region,
@@ -263,7 +264,6 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
         // the failure.
         if (!isCutShort || !(call.FailedOnLock || call.FailedOnTls))
             call.Failed(isTlsFailure ? FailureKind.Tls : FailureKind.NoLeader, text);
-        _suspects.Add(peer.StoreId);
         _stores.MarkSilent(peer.StoreId);
         _stores.RefreshInBackground();
         NoteFailure(region);

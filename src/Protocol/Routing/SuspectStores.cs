@@ -18,31 +18,45 @@ internal sealed class SuspectStores(TimeProvider time)
     /// <summary>A store that has rejected everything as busy for this long may be full of stuck requests.</summary>
     private static readonly TimeSpan _maxBusyTime = TimeSpan.FromSeconds(1);
 
-    /// <summary>Each store is suspect after the delay has passed since the timestamp.</summary>
-    private readonly ConcurrentDictionary<ulong, (long Timestamp, TimeSpan Delay)> _stores = new();
+    /// <summary>The stores whose last attempt has failed, and the time since which they are busy.</summary>
+    private readonly ConcurrentDictionary<ulong, (bool IsSuspect, long BusySince)> _stores = new();
 
-    public void Add(ulong storeId) => _stores[storeId] = (time.GetTimestamp(), TimeSpan.Zero);
+    /// <summary>Records an attempt that got no response, or only a redirect. A quick one has cost nothing.</summary>
+    /// <returns>Whether the attempt has made the store suspect.</returns>
+    public bool RecordWastedAttempt(ulong storeId, long sentAt)
+    {
+        var isSlow = time.GetElapsedTime(sentAt) > _slowRedirect;
+        if (isSlow)
+            _stores[storeId] = (true, 0);
+        return isSlow;
+    }
 
     public void RecordResponse(ulong storeId, Error? error, long sentAt)
     {
         if (error?.ServerIsBusy is not null)
-            _stores.TryAdd(storeId, (time.GetTimestamp(), _maxBusyTime));
-        else if (error?.NotLeader is not null && time.GetElapsedTime(sentAt) > _slowRedirect)
-            Add(storeId);
+        {
+            var busySince = _stores.GetOrAdd(storeId, (false, time.GetTimestamp())).BusySince;
+            if (time.GetElapsedTime(busySince) > _maxBusyTime)
+                _stores[storeId] = (true, 0);
+            return;
+        }
+
+        if (error?.NotLeader is not null && RecordWastedAttempt(storeId, sentAt))
+            return;
         // Unlike TryRemove, ContainsKey takes no lock.
-        else if (_stores.ContainsKey(storeId))
+        if (_stores.ContainsKey(storeId))
             _stores.TryRemove(storeId, out _);
     }
 
-    /// <summary>Returns the peer to ask. An older call skips none, so its error can say how each replica responds.</summary>
+    /// <summary>Returns the peer to ask. An older call skips none, so that its error covers all replicas.</summary>
     public Peer Choose(CachedRegion region, Call call)
     {
+        // Other calls may have changed the region's target since the redirect.
+        if (call.NamedLeader is { } named && Contains(named.StoreId) && region.Region.Peers.Contains(named))
+            return named;
         var target = region.Target;
-        if (!Contains(target.StoreId) || !call.IsNew || call.NamedLeader?.Id == target.Id)
-            return target;
-        return region.SwitchAwayFrom(target, Contains);
+        return Contains(target.StoreId) && call.IsNew ? region.SwitchAwayFrom(target, Contains) : target;
     }
 
-    private bool Contains(ulong storeId) =>
-        _stores.TryGetValue(storeId, out var known) && time.GetElapsedTime(known.Timestamp) >= known.Delay;
+    private bool Contains(ulong storeId) => _stores.TryGetValue(storeId, out var known) && known.IsSuspect;
 }
