@@ -9,7 +9,10 @@ namespace TiKvActors.Node.Access;
 internal sealed class BackgroundFileWriter
 {
     private const int MaxWaiting = 10_000;
-    private const long MaxWaitingBytes = 32 << 20;
+    private const long MaxWaitingBytes = 64 << 20;
+
+    /// <summary>Only the number of smaller writes is limited, so that large ones can't crowd them out.</summary>
+    private const int LargeBytes = 4 << 10;
 
     private static readonly TimeSpan _closeTimeout = TimeSpan.FromSeconds(2);
 
@@ -35,14 +38,15 @@ internal sealed class BackgroundFileWriter
     public Task AddAsync(string file, Action write, int bytes = 0)
     {
         var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        if (_waitingBytes.Value < MaxWaitingBytes && _waiting.Writer.TryWrite(new Job(file, write, bytes, ended)))
+        var fits = bytes < LargeBytes || _waitingBytes.Value < MaxWaitingBytes;
+        if (fits && _waiting.Writer.TryWrite(new Job(file, write, bytes, ended)))
         {
             _waitingBytes.Add(bytes);
             return ended.Task;
         }
 
         LogQueue.Dropped.Add(1);
-        _report(file, new IOException("the disk is too slow, or the node has stopped"));
+        Fail(file, new IOException("the disk is too slow, or the node has stopped"));
         return Task.CompletedTask;
     }
 
@@ -64,13 +68,18 @@ internal sealed class BackgroundFileWriter
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
-                _failures[file] = e.Message;
-                _report(file, e);
+                Fail(file, e);
             }
 
             _waitingBytes.Add(-bytes);
             ended.SetResult();
         }
+    }
+
+    private void Fail(string file, Exception cause)
+    {
+        _failures[file] = cause.Message;
+        _report(file, cause);
     }
 
     private sealed record Job(string File, Action Write, int Bytes, TaskCompletionSource Ended);
