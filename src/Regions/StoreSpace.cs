@@ -7,6 +7,8 @@ internal sealed record StoreSpace(long FreeBytes, long ReserveBytes)
 
     public bool IsFull => FreeBytes < ReserveBytes;
 
+    public bool IsExhausted => FreeBytes < ReserveBytes / 8;
+
     /// <summary>The free space above the reserve.</summary>
     public long AvailableBytes => Math.Max(0, FreeBytes - ReserveBytes);
 

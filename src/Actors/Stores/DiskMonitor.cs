@@ -68,7 +68,7 @@ internal sealed class DiskMonitor(string directory, DiskSettings settings, Store
 
     private sealed record PollFreeSpace;
 
-    /// <summary>A fast disk can lose this much space within one interval. Closer to the reserve, it is polled more often.</summary>
+    /// <summary>A disk this close to its reserve is polled more often: it may fill within one interval.</summary>
     private const long NearReserveBytes = 1L << 30;
     private const int PollsNearReserve = 10;
 

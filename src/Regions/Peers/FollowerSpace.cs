@@ -1,5 +1,6 @@
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Liveness;
 
@@ -19,6 +20,8 @@ internal sealed class FollowerSpace(
     SharedPeerResources store
 )
 {
+    private const int SmallAppendBytes = 4 << 10;
+
     /// <summary>The followers that are short of space, by peer id; null if there are none.</summary>
     private Dictionary<ulong, Shortage>? _short;
     private ulong _term;
@@ -46,15 +49,23 @@ internal sealed class FollowerSpace(
 
     public bool MayUseReserve(ulong followerId) => _short?.GetValueOrDefault(followerId) is { MayUseReserve: true };
 
+    /// <summary>Returns whether a follower must drop an append, because its leaders share one reserve.</summary>
+    public bool MustDrop(RaftMessage message) =>
+        message.MayUseReserve
+        && store.Space().IsExhausted
+        && message.Message.Entries.Sum(entry => entry.Data.Length) > SmallAppendBytes;
+
     /// <summary>Asks the suspended followers how much space a snapshot would free.</summary>
     public void Check()
     {
         Update();
-        foreach (var peer in replica.Region.Peers)
+        foreach (
+            var follower in raft.Followers.Where(f => f is { State: ReplicationState.Suspended, RecentlyActive: true })
+        )
         {
-            if (!raft.IsSuspended(peer.Id) || _short![peer.Id].ReplicaBytes is not null)
+            if (_short![follower.Id].ReplicaBytes is not null)
                 continue;
-            var request = replica.MessageTo(peer);
+            var request = replica.MessageTo(RegionTransitions.FindPeer(replica.Region, follower.Id)!);
             request.WantsReplicaBytes = true;
             replica.Out.Messages.Add(request);
         }
@@ -137,30 +148,32 @@ internal sealed class FollowerSpace(
     private bool IsCatchingUp(FollowerStatus follower, ulong lastDataIndex) =>
         MayUseReserve(follower.Id) && follower.MatchIndex < lastDataIndex;
 
-    /// <summary>Lets a follower catch up at the expense of its reserve if that is justified, or else suspends it.</summary>
+    /// <summary>Lets a follower catch up within its reserve if that is justified, or else suspends it.</summary>
     /// <param name="isNeeded">Whether the region has no majority without this follower.</param>
     private bool TryUseReserve(FollowerStatus follower, bool isNeeded)
     {
         var shortage = _short![follower.Id];
         var space = liveness.SpaceOf(follower.Id);
-        var isAwaited = shortage.MayUseReserve || raft.CommittedIndex < raft.LastIndex;
         // The log doesn't grow while writes are refused. Until a merge is settled, it can't be compacted.
-        var mayGetLog = (_blockingId != 0 && isAwaited) || follower.MatchIndex < merge.UnsettledIndex;
-        var mayGetSnapshot = (isNeeded && isAwaited) || RestoresReserve(shortage, space);
-        // A snapshot needs its space twice: the compaction that drops the old rows rewrites the new ones.
-        shortage.MayUseReserve =
-            (mayGetLog && TrySendLog(follower, space.EmergencyBytes))
-            || (mayGetSnapshot && TrySendSnapshot(follower, space.EmergencyBytes / 2));
+        var isAwaited = _blockingId != 0 && (shortage.MayUseReserve || raft.CommittedIndex < raft.LastIndex);
+        var needsLog = isNeeded || isAwaited || follower.MatchIndex < merge.UnsettledIndex;
+        var freed = (shortage.ReplicaBytes / 8 * 7) - RegionBytes;
+        var logBytes = needsLog ? space.EmergencyBytes : Math.Min(space.EmergencyBytes, freed ?? 0);
+        shortage.MayUseReserve = logBytes > 0 && TrySendLog(follower, logBytes);
+        if (shortage.MayUseReserve)
+            return true;
+
+        // The compaction that drops the old rows rewrites the new ones. That needs their space twice, unless the parts
+        // without new rows make room first.
+        var snapshotBytes = isNeeded || freed > RegionBytes / 2 ? space.EmergencyBytes : space.EmergencyBytes / 2;
+        var restoresReserve = freed + (space.AvailableBytes / 2) > 0;
+        shortage.MayUseReserve = (isNeeded || restoresReserve) && TrySendSnapshot(follower, snapshotBytes);
         if (shortage.MayUseReserve)
             shortage.ReplicaBytes = null;
         else
             raft.Suspend(follower.Id);
         return shortage.MayUseReserve;
     }
-
-    /// <summary>Returns whether a snapshot needs the reserve only until the rows that it replaces are gone.</summary>
-    private bool RestoresReserve(Shortage shortage, StoreSpace space) =>
-        RegionBytes < (shortage.ReplicaBytes / 8 * 7) + (space.AvailableBytes / 2);
 
     private bool TrySendLog(FollowerStatus follower, long maxBytes)
     {

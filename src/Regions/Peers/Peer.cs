@@ -306,7 +306,7 @@ internal sealed class Peer
             Removal.ResetLeaderSilence();
 
         _sender.Remember(message.FromPeer);
-        if (_backlog.MustDrop(message.Message))
+        if (_backlog.MustDrop(message.Message) || FollowerSpace.MustDrop(message))
             return;
         if (message.Message.MsgType == MessageType.MsgSnapshot)
             IncomingSnapshot.OnAnnounced(message, now);

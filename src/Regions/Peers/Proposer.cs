@@ -131,7 +131,7 @@ internal sealed class Proposer(Replica replica, RaftNode raft, TxnScheduler sche
             return;
         }
 
-        if (Array.Exists(requests, RequestValidator.AddsData))
+        if (Array.Exists(requests, static request => request is not SplitRequest && RequestValidator.AddsData(request)))
             _lastData = result;
         proposals.ReportGoneFromLog(result.Index);
         var cannotBeRefused = raft.HasAppliedInTerm && replica.AppliedIndex >= _lastAdminIndex;

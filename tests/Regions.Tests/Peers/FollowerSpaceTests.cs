@@ -22,7 +22,7 @@ public sealed class FollowerSpaceTests
         _leader = _cluster.Elect();
         _full = _cluster.Replicas.First(r => !r.Peer.IsLeader);
         _other = _cluster.Replicas.Last(r => !r.Peer.IsLeader);
-        _leader.Peer.FollowerSpace.RegionBytes = 30_000;
+        _leader.Peer.FollowerSpace.RegionBytes = 60_000;
         Put("old");
         SetSpace(_full, _fullDisk);
     }
@@ -48,6 +48,16 @@ public sealed class FollowerSpaceTests
         Assert.Equal(0, FullRows);
     }
 
+    [Fact]
+    public void Full_follower_gets_the_data_before_a_deletion_that_frees_more()
+    {
+        PutMany(3);
+        Delete("old");
+        _leader.Peer.FollowerSpace.OnReplicaMeasured(_full.Peer.Self.Id, 80_000);
+        _cluster.Tick(10);
+        Assert.Equal((3, 0), (FullRows, _leader.SnapshotsMade));
+    }
+
     [Theory]
     [InlineData(3, 0)]
     [InlineData(100, 1)]
@@ -63,6 +73,8 @@ public sealed class FollowerSpaceTests
     [Theory]
     [InlineData(0, 50_000, 1)]
     [InlineData(30_000, 50_000, 1)]
+    [InlineData(50_000, 100_000, 1)]
+    [InlineData(50_000, 60_000, 0)]
     [InlineData(50_000, 50_000, 0)]
     [InlineData(90_000, 500_000, 0)]
     public void Full_follower_gets_a_snapshot_only_if_it_frees_space_and_fits(
@@ -71,11 +83,11 @@ public sealed class FollowerSpaceTests
         int snapshots
     )
     {
-        PutMany(3);
+        PutMany(100);
         _leader.Peer.FollowerSpace.RegionBytes = regionBytes;
         _leader.Peer.FollowerSpace.OnReplicaMeasured(_full.Peer.Self.Id, replicaBytes);
         _cluster.Tick(10);
-        Assert.Equal((snapshots, 1 + (3 * snapshots)), (_leader.SnapshotsMade, FullRows));
+        Assert.Equal((snapshots, 1 + (100 * snapshots)), (_leader.SnapshotsMade, FullRows));
     }
 
     [Theory]

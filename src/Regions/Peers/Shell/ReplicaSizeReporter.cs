@@ -1,6 +1,6 @@
 namespace TiKvActors.Regions.Peers.Shell;
 
-/// <summary>Tells the leader of a suspended follower how much space a snapshot would free: see <see cref="FollowerSpace"/>.</summary>
+/// <summary>Tells the leader of a suspended follower how much space a snapshot would free.</summary>
 internal sealed class ReplicaSizeReporter(Replica replica, LogEntryLocator log, IPeerWorkers workers)
 {
     private MetaPeer? _leader;
