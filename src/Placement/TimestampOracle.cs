@@ -4,7 +4,8 @@ namespace TiKvActors.Placement;
 
 /// <param name="Window">How far ahead of the clock one journal event allows timestamps to be issued.</param>
 /// <param name="Lease">
-/// How long an incarnation may issue timestamps after it has sent an event that the journal accepted.
+/// How long an incarnation may issue timestamps after it has sent an event that the journal accepted. The lease is
+/// longer while the journal is slow.
 /// </param>
 /// <param name="DriftBound">
 /// The maximum difference in rate between the monotonic clocks of two machines, as a fraction.
@@ -35,6 +36,17 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     /// </summary>
     public const long Reserve = 100;
 
+    /// <summary>
+    /// A lease lasts for this many writes to the journal: its own, that of its renewal, and one as a margin.
+    /// </summary>
+    private const int WritesPerLease = 3;
+
+    /// <summary>The longest lease, in configured leases. It bounds the wait of a successor.</summary>
+    private const int MaxLeaseFactor = 3;
+
+    /// <summary>A lease is at least this fraction of the previous one, because one fast write may be luck.</summary>
+    private const double LeaseDecay = 0.75;
+
     private readonly long _window = (long)config.Window.TotalMilliseconds;
     private readonly Queue<(TCaller Caller, uint Count)> _waiting = [];
     private List<TimestampBatch> _prepared = [];
@@ -54,6 +66,9 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     /// <summary>When the event of the durable window was sent; null before the first one.</summary>
     private LeaseClockReading? _leaseStart;
 
+    /// <summary>The length of the lease that began at <see cref="_leaseStart"/>.</summary>
+    private TimeSpan _lease;
+
     /// <summary>
     /// How far the time returned by <see cref="TimeAt"/> is ahead of the monotonic clock, in milliseconds. Never
     /// decreases.
@@ -68,6 +83,9 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
 
     /// <inheritdoc cref="_next"/>
     public long Next => _next;
+
+    /// <summary>The lease to persist with the result of <see cref="ExtendWindow"/>.</summary>
+    public TimeSpan NextLease { get; private set; } = config.Lease;
 
     /// <summary>The time from which <see cref="Prepare"/> issues timestamps.</summary>
     public TimeSpan ServesFrom { get; private set; } = TimeSpan.MaxValue;
@@ -128,12 +146,16 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     }
 
     /// <summary>Reports that the window end returned by <see cref="ExtendWindow"/> is durable.</summary>
-    public void WindowExtended()
+    public void WindowExtended(TimeSpan now)
     {
         var (end, sent) = _extension ?? throw new InvalidOperationException("no window was being extended");
         _extension = null;
         _windowEnd = end;
         _leaseStart = sent;
+        _lease = NextLease;
+        var latency = now - sent.Monotonic;
+        var wanted = Math.Max(latency.Ticks * WritesPerLease, (_lease * LeaseDecay).Ticks);
+        NextLease = TimeSpan.FromTicks(Math.Clamp(wanted, config.Lease.Ticks, config.Lease.Ticks * MaxLeaseFactor));
     }
 
     /// <param name="now">Read after the requests had arrived.</param>
@@ -184,19 +206,22 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
             return null;
         var end = Math.Max(_windowEnd, Math.Max(time + _window, TimestampLayout.Physical(_next) + Reserve));
         _extension = (end, now);
+        // A successor waits only for the last lease in the journal, so the current one must not outlast the next.
+        if (_leaseStart is { } start && start.Monotonic + _lease > now.Monotonic + NextLease)
+            _lease = now.Monotonic + NextLease - start.Monotonic;
         return end;
     }
 
     /// <summary>
-    /// Returns whether half of the lease, the window or the reserve is used up. Renewing them this early keeps requests
-    /// from waiting for the journal.
+    /// Returns whether half of the shortest lease, the window or the reserve is used up. Renewing them this early keeps
+    /// requests from waiting for the journal.
     /// </summary>
     private bool IsDue(LeaseClockReading now, long time) =>
         LeaseAge(now) >= config.Lease / 2
         || _windowEnd < time + (_window / 2)
         || _windowEnd < TimestampLayout.Physical(_next) + (Reserve / 2);
 
-    private bool MayIssue(LeaseClockReading now) => now.Monotonic >= ServesFrom && LeaseAge(now) < config.Lease;
+    private bool MayIssue(LeaseClockReading now) => now.Monotonic >= ServesFrom && LeaseAge(now) < _lease;
 
     private TimeSpan LeaseAge(LeaseClockReading now) => _leaseStart is { } start ? now.Since(start) : TimeSpan.MaxValue;
 

@@ -46,7 +46,7 @@ public sealed class TimestampOracleTests
         _oracle.Start(0, TimeSpan.Zero, _now);
         Assert.Equal("", Ask("first"));
         Assert.Equal(3000, Extend());
-        _oracle.WindowExtended();
+        _oracle.WindowExtended(_now);
         Assert.Equal("first=0.0", Responds());
         Assert.Null(Extend());
     }
@@ -58,7 +58,7 @@ public sealed class TimestampOracleTests
         _suspended = TimeSpan.FromSeconds(8);
         Assert.Equal("", Ask("a"));
         Assert.NotNull(Extend());
-        _oracle.WindowExtended();
+        _oracle.WindowExtended(_now);
         Assert.Equal("a=0.1", Responds());
     }
 
@@ -81,7 +81,7 @@ public sealed class TimestampOracleTests
         Pass(0.5);
         Assert.Equal("", Ask("b", 2));
         Assert.Null(Extend());
-        _oracle.WindowExtended();
+        _oracle.WindowExtended(_now);
         Assert.Equal("a=500.2 b=500.4", Responds());
     }
 
@@ -92,11 +92,45 @@ public sealed class TimestampOracleTests
         Ask("a");
         Extend();
         Pass(1.999);
-        _oracle.WindowExtended();
+        _oracle.WindowExtended(_now);
         Assert.Equal("a=1999.0", Responds());
         Pass(0.001);
         Assert.Equal("", Ask("b"));
         Assert.Equal(5000, Extend());
+    }
+
+    [Fact]
+    public void Lease_grows_with_the_latency_of_the_journal_and_shrinks_gradually()
+    {
+        Serve();
+        double[] latencies = [0.5, 1, 5, 0, 0, 0, 0];
+        Assert.Equal([2, 3, 6, 4.5, 3.375, 2.53125, 2], latencies.Select(Renew).ToList());
+    }
+
+    [Fact]
+    public void Long_lease_ends_no_later_than_a_shorter_one_that_may_be_in_the_journal()
+    {
+        Serve();
+        Assert.Equal(6, Renew(latency: 2));
+        Assert.Equal(4.5, Renew(latency: 0));
+        Pass(1);
+        Ask("a");
+        Assert.NotNull(Extend());
+        Pass(4.499);
+        Assert.NotEqual("", Ask("b"));
+        Pass(0.001);
+        Assert.Equal("", Ask("c"));
+    }
+
+    /// <returns>The next lease, in seconds.</returns>
+    private double Renew(double latency)
+    {
+        Pass(1);
+        Ask("renewal");
+        Assert.NotNull(Extend());
+        Pass(latency);
+        _oracle.WindowExtended(_now);
+        return _oracle.NextLease.TotalSeconds;
     }
 
     [Fact]
@@ -109,7 +143,7 @@ public sealed class TimestampOracleTests
         Pass(0.001);
         Assert.Empty(_oracle.TakeResponses(Now));
         Assert.NotNull(Extend());
-        _oracle.WindowExtended();
+        _oracle.WindowExtended(_now);
         Assert.Equal("a=2000.0", Responds());
     }
 
@@ -139,7 +173,7 @@ public sealed class TimestampOracleTests
         Pass(0.001);
         Assert.Equal("", Responds());
         Assert.Equal(5200, Extend());
-        _oracle.WindowExtended();
+        _oracle.WindowExtended(_now);
         Assert.Equal("a=3000.0", Responds());
         Pass(1);
         Assert.Equal("b=3200.0", Ask("b"));
@@ -157,7 +191,7 @@ public sealed class TimestampOracleTests
             Pass(1);
             Assert.Equal($"c={seconds}000.0", Ask("c"));
             Extend();
-            _oracle.WindowExtended();
+            _oracle.WindowExtended(_now);
         }
     }
 
@@ -168,7 +202,7 @@ public sealed class TimestampOracleTests
         _oracle.Start(Epoch + 86_400_000, TimeSpan.Zero, _now);
         Ask("a");
         Extend();
-        _oracle.WindowExtended();
+        _oracle.WindowExtended(_now);
         Assert.Equal("a=86400000.0", Responds());
         Pass(1);
         Extend();
@@ -177,7 +211,7 @@ public sealed class TimestampOracleTests
             Pass(1);
             Ask("b");
             Extend();
-            _oracle.WindowExtended();
+            _oracle.WindowExtended(_now);
             Responds();
         }
 
@@ -193,7 +227,7 @@ public sealed class TimestampOracleTests
         Assert.Equal("a=2999.0", Ask("a"));
         Assert.Equal(3_603_000, Extend());
         Assert.Equal("b=2999.1", Ask("b"));
-        _oracle.WindowExtended();
+        _oracle.WindowExtended(_now);
         Assert.Equal("c=3600000.0", Ask("c"));
         // The clock moves backwards. The timestamps continue from the highest time that it has shown.
         _wall -= 3_600_000;
@@ -214,7 +248,7 @@ public sealed class TimestampOracleTests
         _oracle.SkipPast(TimestampLayout.Compose(Epoch + 3_600_000, 0));
         Assert.Equal("", Ask("c"));
         Assert.Equal(3_600_100, Extend());
-        _oracle.WindowExtended();
+        _oracle.WindowExtended(_now);
         Assert.Equal("c=3600000.1", Responds());
     }
 
@@ -232,13 +266,13 @@ public sealed class TimestampOracleTests
         _oracle.Start(Epoch + 10_000, TimeSpan.Zero, _now);
         Ask("a");
         Extend();
-        _oracle.WindowExtended();
+        _oracle.WindowExtended(_now);
         Assert.Equal("a=10000.0", Responds());
         for (var i = 1; i < 100; i++)
             Assert.Equal($"b={10_000 + i}.262143", Ask("b", 262_144));
         Assert.Equal("", Ask("c", 262_144));
         Assert.Equal(10_200, Extend());
-        _oracle.WindowExtended();
+        _oracle.WindowExtended(_now);
         Assert.Equal("c=10100.262143", Responds());
     }
 
@@ -250,7 +284,7 @@ public sealed class TimestampOracleTests
         Assert.Equal("", Ask("a"));
         Assert.NotNull(Extend());
         Assert.Equal(["a"], _oracle.End());
-        _oracle.WindowExtended();
+        _oracle.WindowExtended(_now);
         Assert.Equal("", Ask("b"));
         Assert.Null(Extend());
     }

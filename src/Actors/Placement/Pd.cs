@@ -29,8 +29,7 @@ namespace TiKvActors.Actors.Placement;
 /// record a leader's report. It persists events in the meta group. Once a newer incarnation has started, the older one
 /// can't persist events any more, and stops.
 /// <code>
-///   Starting (IncarnationStarted is on its way) ──► Serving
-///        └───────────────── Release ───────────────────┴──► Releasing
+///   Starting (IncarnationStarted is on its way) ──► Serving ──(Release)──► Releasing
 /// </code>
 /// </summary>
 internal sealed class Pd : UntypedPersistentActor, IWithTimers
@@ -199,13 +198,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         (ulong)RandomNumberGenerator.GetInt32(1, int.MaxValue) << 32
         | (uint)RandomNumberGenerator.GetInt32(int.MaxValue);
 
-    // Requests are refused, not queued, until the events are durable.
-    private void Start(IReadOnlyList<IMessage> initialEvents) => PersistAllAsync(_state.Start(initialEvents), @event =>
-        {
-            Apply(@event);
-            if (@event is IncarnationStarted && !_isReleasing)
-                Serve();
-        });
+    // Requests wait until the events are durable. A client that is refused would try other nodes, which may be silent.
+    private void Start(IReadOnlyList<IMessage> initialEvents) => PersistThen(_state.Start(initialEvents), Serve);
 
     private void Serve()
     {
@@ -567,10 +561,10 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
         if (_timestamps.ExtendWindow(LeaseNow, _clock.UnixMilliseconds) is not { } end)
             return;
-        PersistAsync(_state.ExtendTimestamps(end, _settings.Timestamps.Lease), @event =>
+        PersistAsync(_state.ExtendTimestamps(end, _timestamps.NextLease), @event =>
         {
             Apply(@event);
-            _timestamps.WindowExtended();
+            _timestamps.WindowExtended(_clock.Now);
             IssueTimestamps();
             SaveSnapshotIfDue();
         });
@@ -599,8 +593,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         EndTimestamps("PD is moving to another node");
         if (!_state.IsServing)
         {
-            // Either PD never started an incarnation, or it doesn't know yet whether its start is durable. So it has
-            // nothing to release.
+            // PD never started an incarnation, so it has nothing to release.
             Context.Stop(Self);
             return;
         }

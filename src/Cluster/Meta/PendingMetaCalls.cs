@@ -247,7 +247,8 @@ internal sealed class PendingMetaCalls<TCaller>(IReadOnlyList<MetaMember> member
         _attempts.Add(_lastAttempt, (key, call));
         var request = call.Request.Clone();
         request.Id = _lastAttempt;
-        request.TimeoutMillis = (ulong)Math.Ceiling(timeout.TotalMilliseconds);
+        // A late response still ends the call, so a member with a slow disk may take longer than one attempt.
+        request.TimeoutMillis = (ulong)Math.Ceiling(left.TotalMilliseconds);
         Attempts.Add(new Attempt(call.Asked, request));
     }
 

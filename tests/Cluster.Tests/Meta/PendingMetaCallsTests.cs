@@ -23,7 +23,7 @@ public sealed class PendingMetaCallsTests
     {
         Call("a");
         var first = Attempt(to: 2);
-        Assert.Equal(2000UL, first.TimeoutMillis);
+        Assert.Equal(10_000UL, first.TimeoutMillis);
         Respond(first, NotLeader(3));
         Done(Attempt(to: 3), "a");
         Call("b");
@@ -197,17 +197,17 @@ public sealed class PendingMetaCallsTests
         );
         _calls.Outcomes.Clear();
         // The next call has its own deadline.
-        Assert.Equal(2000UL, Assert.Single(_calls.Attempts).Request.TimeoutMillis);
+        Assert.Equal(5000UL, Assert.Single(_calls.Attempts).Request.TimeoutMillis);
         Pass(MetaCallTimes.Deadline);
         Assert.Equal("a 2", Assert.Single(_calls.Outcomes).Caller);
         Assert.Null(_calls.NextEvent);
     }
 
     [Fact]
-    public void Last_attempt_gets_only_the_time_left_until_the_deadline()
+    public void Member_gets_all_the_time_left_until_the_deadline()
     {
         Call("a");
-        foreach (var left in new[] { 2000, 2000, 2000, 2000, 2000 })
+        foreach (var left in new[] { 10_000, 8000, 6000, 4000, 2000 })
         {
             Assert.Equal((ulong)left, Assert.Single(_calls.Attempts).Request.TimeoutMillis);
             _calls.Attempts.Clear();

@@ -143,7 +143,7 @@ internal sealed class OracleIncarnation(TimestampCluster cluster, OracleNode nod
                     foreach (var response in responses)
                         cluster.Deliver(response);
                     if (Serves && _oracle.ExtendWindow(node.LeaseNow, node.Wall) is { } end)
-                        Write(_state.ExtendTimestamps(end, cluster.Lease), WindowExtended);
+                        Write(_state.ExtendTimestamps(end, _oracle.NextLease), WindowExtended);
                     else if (_isReleasing && !_isWriting)
                         Write(_state.Release(), Crash);
                     Next();
@@ -154,7 +154,7 @@ internal sealed class OracleIncarnation(TimestampCluster cluster, OracleNode nod
 
     private void WindowExtended()
     {
-        _oracle.WindowExtended();
+        _oracle.WindowExtended(node.Monotonic);
         cluster.LeaseBegins(this);
     }
 

@@ -18,6 +18,9 @@ internal sealed class OracleJournal(World world)
     /// <summary>The longest time that an attempt or a response is in flight. The simulation changes it.</summary>
     public TimeSpan Slowness { get; set; } = TimeSpan.FromMilliseconds(5);
 
+    /// <summary>How long the disks take to sync a write. Its response is sent afterwards.</summary>
+    public TimeSpan SyncTime { get; set; }
+
     public double Loss { get; set; }
 
     public IReadOnlyList<object> Events => [.. _events.Select(e => e.Event)];
@@ -51,7 +54,7 @@ internal sealed class OracleJournal(World world)
             Travel(isCut, () =>
             {
                 var outcome = Accept(writer, sequenceNr, @event);
-                Travel(isCut, () => Finish(outcome));
+                world.After(SyncTime, () => Travel(isCut, () => Finish(outcome)));
             });
             world.After(attemptTimeout, Attempt);
         }

@@ -82,6 +82,7 @@ internal sealed class TimestampSimulation
         {
             simulation.MakeTrouble();
             simulation.Recover();
+            simulation.SlowDownAllDisks();
         });
         return new SimResult(
             seed,
@@ -116,11 +117,27 @@ internal sealed class TimestampSimulation
         foreach (var old in _cluster.Living.ToList())
             if (old != _cluster.Newest)
                 old.Crash();
+        AwaitTimestamps("after peace was made");
+    }
+
+    /// <summary>Checks progress while every write takes longer than the configured lease.</summary>
+    private void SlowDownAllDisks()
+    {
+        _cluster.Journal.SyncTime = _cluster.Lease * 1.25;
+        // The lease that began while the disks were fast proves nothing.
+        var leaseEnd = _world.Now + (_cluster.Lease * 3);
+        while (_world.Now < leaseEnd)
+            _world.Step();
+        AwaitTimestamps("with slow disks");
+    }
+
+    private void AwaitTimestamps(string when)
+    {
         var before = _completed.ToArray();
         var deadline = _world.Now + TimeSpan.FromSeconds(60);
         while (!_completed.Zip(before).All(c => c.First > c.Second))
             World.Check(_world.Now < deadline && _world.Step(), () =>
-                "liveness: after peace was made, a client got no timestamp within 60 s"
+                $"liveness: {when}, a client got no timestamp within 60 s"
             );
     }
 
