@@ -50,10 +50,11 @@ internal static class PdSingleton
 
     /// <summary>Returns the node on which a site's singleton runs or is about to start; null if none.</summary>
     public static Member? NodeOf(string site, ClusterEvent.CurrentClusterState state) =>
-        state
-            .Members.Where(m => m.Status == MemberStatus.Up && m.HasRole(RoleOf(site)))
-            .Order(Member.AgeOrdering)
-            .FirstOrDefault();
+        NodesOf(site, state).FirstOrDefault();
+
+    /// <summary>Returns the nodes that can run a site's singleton, in the order in which Akka chooses them.</summary>
+    public static IEnumerable<Member> NodesOf(string site, ClusterEvent.CurrentClusterState state) =>
+        state.Members.Where(m => m.Status == MemberStatus.Up && m.HasRole(RoleOf(site))).Order(Member.AgeOrdering);
 
     /// <summary>Returns whether this is the path of PD on any node.</summary>
     public static bool IsPdPath(ActorPath path) =>

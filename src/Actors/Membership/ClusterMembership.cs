@@ -1,6 +1,7 @@
 using Akka.Actor;
 using Akka.Cluster;
 using Akka.Configuration;
+using Akka.Remote;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Meta;
@@ -8,6 +9,7 @@ using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Actors.Workarounds;
 using TiKvActors.Cluster.Membership;
+using TiKvActors.Protocol;
 using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Membership;
@@ -33,6 +35,7 @@ internal sealed class ClusterMembership : IExtension
     private readonly AkkaCluster _cluster;
     private readonly MetaClient _group;
     private readonly IActorRef _actor;
+    private readonly IActorRef _monitor;
     private volatile string _blocker = "";
     private volatile IReadOnlyList<string> _joinWarnings = [];
     private volatile NodeAcceptance _claim;
@@ -85,6 +88,7 @@ internal sealed class ClusterMembership : IExtension
             NodePaths.MembershipName
         );
         system.SystemActorOf(Props.Create(() => new VersionReporter(this)), VersionReporter.Name);
+        _monitor = system.SystemActorOf(Props.Create(() => new ConnectivityMonitor(this)), ConnectivityMonitor.Name);
     }
 
     /// <exception cref="ArgumentException">
@@ -167,6 +171,19 @@ internal sealed class ClusterMembership : IExtension
     /// of another cluster whose oldest member once had this address, and never starts the singleton again.
     /// </summary>
     internal void NoteSingletonEnded() => _actor.Tell(new MembershipActor.SingletonEnded(), ActorRefs.NoSender);
+
+    /// <summary>Downs a member, and has it removed without waiting for the failure detector.</summary>
+    internal void Remove(SystemAddress member)
+    {
+        var address = Address.Parse(NodePaths.Root(_cluster.System, member.Address));
+        _cluster.Down(address);
+        // Akka removes a member that is down only if it is also unreachable. This event tells it so.
+        // Provider.Quarantine doesn't always publish the event while remoting tries to connect to the member.
+        if (address != _cluster.SelfAddress)
+            _cluster.System.EventStream.Publish(new QuarantinedEvent(address, (int)member.Uid));
+    }
+
+    internal void Attach(ConnectivityMonitor.LocalNode node) => _monitor.Tell(node, ActorRefs.NoSender);
 
     internal void Refuse(string error) => _refused.TrySetResult(error);
 

@@ -74,11 +74,11 @@ internal sealed class MembershipActor(
 
     private readonly ClusterFormation _formation = new(
         settings,
-        Convert(cluster.SelfUniqueAddress),
+        cluster.SelfUniqueAddress.ToSystemAddress(),
         VotersOf(group.Members),
         () => (ulong)Random.Shared.NextInt64()
     );
-    private readonly JoinDriver _join = new(Context, Convert(cluster.SelfUniqueAddress), settings, membership);
+    private readonly JoinDriver _join = new(Context, cluster.SelfUniqueAddress.ToSystemAddress(), settings, membership);
     private readonly CrashedMemberDetector _crashed = new();
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
     private readonly MonotonicClock _clock = new(TimeProvider.System);
@@ -131,7 +131,7 @@ internal sealed class MembershipActor(
                 _formation.IsMajority = addresses => AreMajority(addresses, status.Region);
                 if (!_crashed.IsEmpty)
                     _crashed.Advance(
-                        cluster.State.Members.Select(m => Convert(m.UniqueAddress)).ToHashSet(),
+                        cluster.State.Members.Select(m => m.UniqueAddress.ToSystemAddress()).ToHashSet(),
                         _isLeader
                     );
                 break;
@@ -281,7 +281,7 @@ internal sealed class MembershipActor(
         cluster.Down(member.Address);
     }
 
-    private static bool IsClient(Member member) => member.Roles.SetEquals([ClientRole]);
+    public static bool IsClient(Member member) => member.Roles.SetEquals([ClientRole]);
 
     private void Perform(FormationAction action)
     {
@@ -345,7 +345,7 @@ internal sealed class MembershipActor(
             && cluster.State.Members.FirstOrDefault(m => m.Address == address && m.Status != MemberStatus.Exiting)
                 is { } member
         )
-            _crashed.Disconnected(Convert(member.UniqueAddress));
+            _crashed.Disconnected(member.UniqueAddress.ToSystemAddress());
     }
 
     private void Perform(CrashedMemberAction action)
@@ -365,12 +365,7 @@ internal sealed class MembershipActor(
                     );
                 break;
             case CrashedMemberAction.Remove:
-                var address = Address.Parse(NodePaths.Root(Context.System, member.Address));
-                cluster.Down(address);
-                // Akka removes a member that is down only if it is also unreachable. This event tells it so; the
-                // failure detector would need seconds. Provider.Quarantine doesn't always publish the event while
-                // remoting tries to connect to the member.
-                Context.System.EventStream.Publish(new QuarantinedEvent(address, (int)member.Uid));
+                membership.Remove(member);
                 break;
         }
     }
@@ -434,8 +429,8 @@ internal sealed class MembershipActor(
         var members = state.Members.Where(m => m.Status is not (MemberStatus.Down or MemberStatus.Removed)).ToList();
         _view = new AkkaClusterView(
             _end ?? PhaseOf(state.Members.FirstOrDefault(m => m.UniqueAddress == cluster.SelfUniqueAddress)),
-            members.Select(m => Convert(m.UniqueAddress)).ToHashSet(),
-            members.Where(IsClient).Select(m => Convert(m.UniqueAddress)).ToHashSet()
+            members.Select(m => m.UniqueAddress.ToSystemAddress()).ToHashSet(),
+            members.Where(IsClient).Select(m => m.UniqueAddress.ToSystemAddress()).ToHashSet()
         );
         return _view;
     }
@@ -449,7 +444,4 @@ internal sealed class MembershipActor(
             MemberStatus.Down => AkkaMemberPhase.Downed,
             _ => AkkaMemberPhase.Leaving,
         };
-
-    private static SystemAddress Convert(UniqueAddress node) =>
-        new() { Address = node.Address.HostAndPort(), Uid = node.Uid };
 }

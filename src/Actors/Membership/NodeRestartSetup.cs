@@ -6,6 +6,12 @@ namespace TiKvActors.Actors.Membership;
 internal sealed class NodeRestartSetup : Setup
 {
     /// <summary>
+    /// The uptime from which the system may ask for a restart in order to move PD. Null if the owner can't replace the
+    /// system, because an application shares it.
+    /// </summary>
+    public TimeSpan? MayMovePdAfter { get; init; }
+
+    /// <summary>
     /// Whether the owner gives the node the role pd, or takes it away, when the node asks for that with
     /// <see cref="ClusterMembership.RestartNeeded"/>. Akka fixes the roles for the lifetime of an actor system.
     /// </summary>

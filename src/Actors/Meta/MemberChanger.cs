@@ -1,6 +1,7 @@
 using Akka.Actor;
 using Google.Protobuf;
 using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Cluster.Membership;
 using TiKvActors.Cluster.Meta;
@@ -177,7 +178,7 @@ internal sealed class MemberChanger(
             status.Followers.ToDictionary(f => f.Id, f => f.MatchIndex),
             _lastHeardAt.Where(h => now - h.Value < _livenessTimeout).Select(h => h.Key).Append(_self).ToHashSet()
         );
-        var move = _rows.PdSites is { } sites ? _announcer.Announce(sites, status, _view, now) : null;
+        var move = PlanTransfer(status, _view, now);
         if (_stepDeadline is { } until && now < until)
             return;
         // Plan only if the table and the configuration were read together and are still current. The epoch in the
@@ -190,6 +191,15 @@ internal sealed class MemberChanger(
             ExecuteStep(step, _rows.MemberList.Revision, status, now);
         else if (move is not null)
             ExecuteStep(move, revision: 0, status, now);
+    }
+
+    /// <summary>Keeps the leader on a node that all others reach, and in PD's site if it can.</summary>
+    private MetaConfChangeStep? PlanTransfer(PeerStatus status, MetaLeaderView view, TimeSpan now)
+    {
+        var advice = Connectivity.Get(host.System).LeaderAdvice;
+        var eligible = view.Voters.Intersect(advice.Targets.Select(client.MemberAt).OfType<ulong>());
+        var toSite = _rows!.PdSites is { } sites ? _announcer!.Announce(sites, status, view, eligible, now) : null;
+        return advice.HandsOver ? MetaConfChangePlanner.TransferTo(eligible, view) : toSite;
     }
 
     private void ExecuteStep(MetaConfChangeStep step, ulong revision, PeerStatus status, TimeSpan now)

@@ -75,6 +75,9 @@ internal sealed class MetaClient : IExtension
     /// <summary>Reports that this node's member accepts requests from now on.</summary>
     public void NotifyMemberOpened() => _caller.Tell(new Caller.MemberOpened());
 
+    /// <summary>Reports that the node at this address has stopped responding, so that calls try others first.</summary>
+    public void NotifySilent(string address) => _caller.Tell(new Caller.NodeSilent(address));
+
     public static MetaClient Get(ActorSystem system) => system.WithExtension<MetaClient, Provider>();
 
     /// <exception cref="FencedException"/>
@@ -157,6 +160,8 @@ internal sealed class MetaClient : IExtension
 
         public sealed record MemberOpened;
 
+        public sealed record NodeSilent(string Address);
+
         private sealed record TimerFired;
 
         private readonly MonotonicClock _clock = new(TimeProvider.System);
@@ -191,6 +196,9 @@ internal sealed class MetaClient : IExtension
                     break;
                 case MemberOpened:
                     _calls.Opened(address, now);
+                    break;
+                case NodeSilent silent:
+                    _calls.Lost(silent.Address, now);
                     break;
                 case AssociatedEvent e:
                     _calls.Found(e.RemoteAddress.HostAndPort());

@@ -34,11 +34,13 @@ internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
         );
 
     /// <summary>Called at each check of the members.</summary>
+    /// <param name="eligible">The voters that may become leader.</param>
     /// <returns>The leader transfer to PD's site; null if the leader stays.</returns>
     public MetaConfChangeStep? Announce(
         IReadOnlyList<string> preferred,
         PeerStatus status,
         MetaLeaderView view,
+        IEnumerable<ulong> eligible,
         TimeSpan now
     )
     {
@@ -59,6 +61,7 @@ internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
             .Where(site =>
                 site.Length > 0
                 && PdSingleton.NodeOf(site, state) is { } node
+                && !Connectivity.Get(system).Slow.Contains(AddressOf(node))
                 && (
                     group.MemberAt(AddressOf(node)) is { } id
                         ? answering.Contains(id)
@@ -73,7 +76,7 @@ internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
         var sites = SitesOfMembers();
         return sites.GetValueOrDefault(view.Self) == chosen || !_chooser.IsSettled(chosen, now)
             ? null
-            : MetaConfChangePlanner.TransferTo(view.Voters.Where(id => sites.GetValueOrDefault(id) == chosen), view);
+            : MetaConfChangePlanner.TransferTo(eligible.Where(id => sites.GetValueOrDefault(id) == chosen), view);
     }
 
     private static string AddressOf(Member member) => member.Address.HostAndPort();

@@ -1,4 +1,6 @@
 using Akka.Actor;
+using Akka.Cluster;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Network;
 
@@ -48,4 +50,7 @@ internal static class NodePaths
 
     /// <summary>Returns an address in the form in which nodes store and compare it.</summary>
     public static string HostAndPort(this Address address) => $"{address.Host}:{address.Port}";
+
+    public static SystemAddress ToSystemAddress(this UniqueAddress node) =>
+        new() { Address = node.Address.HostAndPort(), Uid = node.Uid };
 }

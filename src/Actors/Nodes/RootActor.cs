@@ -126,6 +126,7 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
     private void StartPd()
     {
         var system = Context.System;
+        extension.Membership.Attach(new ConnectivityMonitor.LocalNode(extension.Health, extension.TryReserveStopAsync));
         string[] sites = _settings.PdEnabled ? ["", Sites.OfRoles(AkkaCluster.Get(system).SelfRoles)] : [];
         foreach (var site in sites.Distinct())
         {

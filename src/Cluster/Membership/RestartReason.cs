@@ -23,6 +23,9 @@ internal enum RestartCause
     /// <summary>PD's singleton has handed over, although this system stays in the cluster.</summary>
     SingletonLost,
 
+    /// <summary>The node is degraded and slows PD, which moves only if its node leaves the cluster.</summary>
+    SlowsPd,
+
     /// <summary>The node becomes a meta group member, so its next system needs the role pd.</summary>
     BecomesPdNode,
 

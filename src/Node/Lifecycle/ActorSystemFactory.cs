@@ -29,6 +29,9 @@ internal sealed class ActorSystemFactory(NodeConfig node)
     private const string CertificatePath = "akka.remote.dot-netty.tcp.ssl.certificate.path";
     private const string RolesPath = "akka.cluster.roles";
 
+    /// <summary>If PD's own load slows each node that runs it, the nodes must not keep restarting in turn.</summary>
+    private static readonly TimeSpan _pdMoveInterval = TimeSpan.FromMinutes(10);
+
     private bool _dropsPdRole;
 
     public static bool ChangesRole(RestartReason reason) =>
@@ -48,7 +51,12 @@ internal sealed class ActorSystemFactory(NodeConfig node)
                 _dropsPdRole = isFlexible && !IsLikelyMember(join, node.Hocon.GetString("tikv.data-directory"));
             else if (ChangesRole(restart))
                 _dropsPdRole = restart.Cause == RestartCause.BecomesStore;
-            var owner = new NodeRestartSetup { ChangesPdRole = isFlexible, IsRestart = restart is not null };
+            var owner = new NodeRestartSetup
+            {
+                MayMovePdAfter = restart?.Cause == RestartCause.SlowsPd ? _pdMoveInterval : TimeSpan.Zero,
+                ChangesPdRole = isFlexible,
+                IsRestart = restart is not null,
+            };
             var hocon = _dropsPdRole ? WithoutPdRoles(node.Hocon) : node.Hocon;
             return JsonLogger.CreateSystem(hocon, config => Create(config, [.. node.Setups, owner]));
         }

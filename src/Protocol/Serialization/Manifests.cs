@@ -275,6 +275,8 @@ internal static class Manifests
         ("mMr", MetaMembersResponse.Descriptor),
         ("cM", MembershipRequest.Descriptor),
         ("cMr", MembershipResponse.Descriptor),
+        ("cP", ConnectivityProbe.Descriptor),
+        ("cPr", ConnectivityProbeResponse.Descriptor),
         ("cS", ClusterStateRequest.Descriptor),
         ("cSr", ClusterStateResponse.Descriptor),
         ("cC", ClusterChangeRequest.Descriptor),

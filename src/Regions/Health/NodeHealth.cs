@@ -42,6 +42,11 @@ internal sealed class NodeHealth(HealthConfig config)
     /// <summary>The <see cref="Verdict"/>, or else a slow disk although no other node is faster; null if none.</summary>
     public Slowdown? Slowdown => _slowdown;
 
+    /// <summary>Whether the node is degraded by its CPU or network, and not merely on probation.</summary>
+    public bool DelaysMessages =>
+        _report is { Level: HealthLevel.Degraded, Cause: HealthCause.Cpu or HealthCause.Network } report
+        && report.DelayMillis[(int)report.Cause] >= config.MinDelay.TotalMilliseconds;
+
     /// <summary>The verdict on TiKV's scale from 1 to 100. PD and clients avoid a store from 80 on.</summary>
     public int SlowScore => Verdict is null ? 1 : 100;
 

@@ -110,7 +110,13 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
             return;
         // The situations that the simulation is meant for must have occurred.
         Assert.True(incarnations > 1500, $"{incarnations} incarnations");
-        RestartCause[] ofPd = [RestartCause.SingletonLost, RestartCause.BecomesPdNode, RestartCause.BecomesStore];
+        RestartCause[] ofPd =
+        [
+            RestartCause.SingletonLost,
+            RestartCause.SlowsPd,
+            RestartCause.BecomesPdNode,
+            RestartCause.BecomesStore,
+        ];
         foreach (var cause in Enum.GetValues<RestartCause>().Except(ofPd))
             Assert.True(
                 causes.GetValueOrDefault(cause) > 10,

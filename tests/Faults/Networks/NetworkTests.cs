@@ -58,6 +58,45 @@ public class NetworkTests(ITestOutputHelper print)
     }
 
     [NetworkFact]
+    public async Task PD_serves_across_a_cut_link_and_no_node_is_downed()
+    {
+        await using var network = new TapNetwork(3);
+        await using var cluster = new ServerCluster(3, print, network);
+        await cluster.StartAsync(0, 1, 2);
+        await cluster.AreMembersAsync(0, 1, 2);
+        var pd = cluster.NodeAt((await cluster.ShowAsync(0)).Pd);
+        var cutOff = (pd + 1) % 3;
+        var hub = (pd + 2) % 3;
+        await using var load = await ClusterLoad.StartAsync(cluster.Endpoints);
+
+        network.SetBoth(pd + 1, cutOff + 1, Way.Cut);
+        // Long enough for the split-brain resolver to act, and for remoting to give up the connection.
+        await Task.Delay(TimeSpan.FromSeconds(25));
+        await load.ProgressAsync();
+        await using (var relayed = await TimestampLoad.StartAsync(cluster.PdOf(cutOff), new TimestampOrder()))
+        {
+            await relayed.ProgressAsync(50);
+            await relayed.EndAsync();
+        }
+
+        // The healed link carries the majority.
+        network.Heal();
+        await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
+        await Eventually.TrueAsync(
+            async () =>
+                (await client.Admin.Monitoring.GetReportAsync()).Nodes.All(n =>
+                    n.RoundTrips.Count(r => r.HasMicros) == 2
+                ),
+            "the nodes have connected again"
+        );
+        Assert.Equal(0, await cluster[hub].TerminateAsync());
+        await load.TimestampsAsync(5);
+        await load.EndAsync();
+        foreach (var node in new[] { pd, cutOff })
+            Assert.DoesNotContain("the actor system starts again", cluster[node].Output, StringComparison.Ordinal);
+    }
+
+    [NetworkFact]
     public async Task Cluster_recovers_from_one_way_cuts_packet_loss_and_delays_without_losing_data()
     {
         await using var network = new TapNetwork(3);

@@ -1,5 +1,6 @@
 using Akka.Actor;
 using Grpc.Core;
+using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -64,7 +65,16 @@ internal sealed class ActorBridge(Func<ActorSystem> system)
     {
         ThrowIfClosed();
         request.Header ??= new RequestHeader();
-        var response = await AskAsync<T>(Local("pd"), request, time).ConfigureAwait(false);
+        var connectivity = Connectivity.Get(System);
+        var rerouted = connectivity.PdRouteChanged;
+        var asking = AskAsync<T>(Local("pd"), request, time);
+        while (IsRepeatable(request) && await Task.WhenAny(asking, rerouted).ConfigureAwait(false) == rerouted)
+        {
+            rerouted = connectivity.PdRouteChanged;
+            asking = Task.WhenAny(asking, AskAsync<T>(Local("pd"), request, time)).Unwrap();
+        }
+
+        var response = await asking.ConfigureAwait(false);
         if (
             response.Header.Error is { Type: ErrorType.Unknown, Message: var message }
             && message.StartsWith(ErrorTexts.ClusterIdMismatch, StringComparison.Ordinal)
@@ -85,6 +95,20 @@ internal sealed class ActorBridge(Func<ActorSystem> system)
             throw RpcErrors.Of(StatusCode.DeadlineExceeded, e.Message);
         }
     }
+
+    /// <summary>
+    /// Returns whether to resend the request when PD's route changes. Reads and writes wait for these requests.
+    /// </summary>
+    private static bool IsRepeatable(IPdRequest request) =>
+        request
+            is TsoRequest
+                or GetMembersRequest
+                or GetStoreRequest
+                or GetRegionRequest
+                or GetRegionByIDRequest
+                or QueryRegionRequest
+                or ScanRegionsRequest
+                or BatchScanRegionsRequest;
 
     private IActorRef OfStore(IActorRef? actor)
     {

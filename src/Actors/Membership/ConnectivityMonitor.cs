@@ -1,0 +1,171 @@
+using Akka.Actor;
+using Akka.Cluster;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Meta;
+using TiKvActors.Actors.Network;
+using TiKvActors.Cluster.Membership;
+using TiKvActors.Protocol;
+using TiKvActors.Regions.Health;
+using AkkaCluster = Akka.Cluster.Cluster;
+
+namespace TiKvActors.Actors.Membership;
+
+/// <summary>
+/// The actor <c>/system/tikv-connectivity</c>, which runs a <see cref="ConnectivityTable"/> and a
+/// <see cref="PdFailoverPolicy"/>. It tells Akka's failure detector which members are connected through a PD node, so
+/// that the split-brain resolver doesn't down both ends of a failed link.
+/// </summary>
+internal sealed class ConnectivityMonitor : UntypedActor, IWithTimers
+{
+    public const string Name = "tikv-connectivity";
+
+    private const int MinLostRounds = 6;
+
+    /// <summary>The node in this actor system, if there is one.</summary>
+    /// <param name="TryReserveStop">Returns the reasons why the node must not stop now.</param>
+    public sealed record LocalNode(NodeHealth Health, Func<Task<IReadOnlyList<string>>> TryReserveStop);
+
+    private sealed record NextRound;
+
+    private sealed record StopChecked(bool IsSafe);
+
+    private static readonly TimeSpan _interval = TimeSpan.FromMilliseconds(500);
+
+    private readonly AkkaCluster _cluster = AkkaCluster.Get(Context.System);
+    private readonly MetaClient _group = MetaClient.Get(Context.System);
+    private readonly Connectivity _connectivity = Connectivity.Get(Context.System);
+    private readonly ClusterMembership _membership;
+    private readonly SystemAddress _self;
+    private readonly ConnectivityTable _table;
+    private readonly PdFailoverPolicy _policy;
+    private string? _bridge;
+    private LocalNode? _node;
+    private bool _isLeaving;
+
+    public ConnectivityMonitor(ClusterMembership membership)
+    {
+        // The last sign of life comes through another PD node, one round late.
+        var pause = _cluster.Settings.FailureDetectorConfig.GetTimeSpan("acceptable-heartbeat-pause") - _interval;
+        _membership = membership;
+        _self = _cluster.SelfUniqueAddress.ToSystemAddress();
+        _table = new ConnectivityTable(_self, Math.Max(MinLostRounds, (int)(pause / _interval)));
+        _policy = new PdFailoverPolicy(_self, _table);
+    }
+
+    public ITimerScheduler Timers { get; set; } = null!;
+
+    protected override void PreStart()
+    {
+        if (!MembershipActor.IsClient(_cluster.SelfMember))
+            Self.Tell(new NextRound());
+    }
+
+    protected override void OnReceive(object message)
+    {
+        // Once its membership has ended, this node must not look alive to the others.
+        if (_cluster.IsTerminated)
+            return;
+        switch (message)
+        {
+            case NextRound:
+                Probe();
+                CheckPdNode();
+                // The ticks of a periodic timer would pile up during a stall, and leave no time for responses.
+                Timers.StartSingleTimer(nameof(NextRound), message, _interval);
+                break;
+            case ConnectivityProbe { From: not null } probe:
+                Respond(probe);
+                break;
+            case ConnectivityProbeResponse { From: not null } response:
+                _table.Receive(response);
+                break;
+            case LocalNode node:
+                _node = node;
+                break;
+            case StopChecked { IsSafe: true }:
+                var reason = "this node is degraded, so it hands PD over to another one";
+                _membership.Restart(new RestartReason(RestartCause.SlowsPd, reason));
+                break;
+            case StopChecked:
+                _isLeaving = false;
+                break;
+            default:
+                Unhandled(message);
+                break;
+        }
+    }
+
+    private void Probe()
+    {
+        var targets = OtherMembers().Where(m => IsPdNode(m) || IsPdNode(_cluster.SelfMember)).ToList();
+        var probe = _table.NextRound(
+            targets.Select(IdOf),
+            isSlow: _node is { Health.DelaysMessages: true },
+            isDegraded: _node is { Health.Verdict: not null }
+        );
+        foreach (var member in targets)
+            Context.ActorSelection(Self.Path.ToStringWithAddress(member.Address)).Tell(probe, Self);
+        foreach (var member in probe.Silent)
+            _group.NotifySilent(member.Address);
+        _connectivity.Slow = [.. _table.Reports.Where(report => report.IsSlow).Select(report => report.From.Address)];
+    }
+
+    private void Respond(ConnectivityProbe probe)
+    {
+        var others = OtherMembers().ToDictionary(IdOf);
+        if (!others.TryGetValue(probe.From, out var sender))
+            return;
+        Sender.Tell(new ConnectivityProbeResponse { From = _self });
+        if (!IsPdNode(sender))
+            return;
+        foreach (var id in _table.Receive(probe))
+        {
+            // In a large cluster, Akka monitors only some members from each node.
+            if (others.TryGetValue(id, out var member) && _cluster.FailureDetector.IsMonitoring(member.Address))
+                _cluster.FailureDetector.Heartbeat(member.Address);
+        }
+    }
+
+    private void CheckPdNode()
+    {
+        var state = _cluster.State;
+        var succession = PdSingleton.NodesOf(PdSite.Get(Context.System).Current, state).Select(IdOf).ToList();
+        if (succession is not [var pdNode, ..])
+            return;
+
+        var bridge = _table.BridgeTo(pdNode)?.Address;
+        if (bridge != _bridge)
+            Context.System.EventStream.Publish(new Connectivity.PdBridgeChanged(bridge));
+        _bridge = bridge;
+        _connectivity.LeaderAdvice = _policy.AdviseLeader(pdNode, _group.Clock.Now);
+
+        if (_policy.ShouldDown(pdNode, [.. PdSingleton.NodesOf(site: "", state).Select(IdOf)]))
+        {
+            DynamicLevelLog.Of(Context).PdNodeLost(pdNode.Address);
+            _membership.Remove(pdNode);
+        }
+
+        var mayLeave = !_isLeaving && Context.System.Uptime >= _membership.Owner.MayMovePdAfter;
+        if (_policy.ShouldLeave(succession, _group.Clock.Now) && mayLeave)
+        {
+            _isLeaving = true;
+            _node!
+                .TryReserveStop()
+                .PipeTo(
+                    Self,
+                    success: reasons => new StopChecked(reasons.Count == 0),
+                    failure: _ => new StopChecked(IsSafe: false)
+                );
+        }
+    }
+
+    private IEnumerable<Member> OtherMembers() =>
+        _cluster.State.Members.Where(m =>
+            m.Address != _cluster.SelfAddress && m.Status != MemberStatus.Down && !MembershipActor.IsClient(m)
+        );
+
+    private static bool IsPdNode(Member member) => member.HasRole(PdSingleton.Role);
+
+    private static SystemAddress IdOf(Member member) => member.UniqueAddress.ToSystemAddress();
+}
