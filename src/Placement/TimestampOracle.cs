@@ -228,11 +228,12 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     /// <summary>
     /// Returns the first of <paramref name="count"/> consecutive timestamps, or null if the window has no space for
     /// them. The timestamps follow the time. If the time is behind the last timestamp, they continue from that
-    /// timestamp: the counter grows, and moves on to the next millisecond when it overflows.
+    /// timestamp: the counter grows, and moves on to the next millisecond when it overflows. If the time has overtaken
+    /// the window, because the journal is slow, they use its last <see cref="Reserve"/> milliseconds.
     /// </summary>
     private long? Find(uint count, long time)
     {
-        var first = Math.Max(_next, TimestampLayout.Compose(Math.Min(time, _windowEnd - 1), 0));
+        var first = Math.Max(_next, TimestampLayout.Compose(Math.Min(time, _windowEnd - Reserve), 0));
         if (TimestampLayout.Logical(first) + count > TimestampLayout.LogicalCount)
             first = TimestampLayout.Compose(TimestampLayout.Physical(first) + 1, 0);
         return first + count <= TimestampLayout.Compose(_windowEnd, 0) ? first : null;

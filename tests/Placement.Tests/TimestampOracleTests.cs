@@ -224,9 +224,9 @@ public sealed class TimestampOracleTests
     {
         Serve();
         _wall += 3_600_000;
-        Assert.Equal("a=2999.0", Ask("a"));
+        Assert.Equal("a=2900.0", Ask("a"));
         Assert.Equal(3_603_000, Extend());
-        Assert.Equal("b=2999.1", Ask("b"));
+        Assert.Equal("b=2900.1", Ask("b"));
         _oracle.WindowExtended(_now);
         Assert.Equal("c=3600000.0", Ask("c"));
         // The clock moves backwards. The timestamps continue from the highest time that it has shown.
