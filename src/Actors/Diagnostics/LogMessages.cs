@@ -567,7 +567,7 @@ internal static class LogMessages
 
     /// <remarks>The node hangs or is cut off. It rejoins on its own when it has recovered.</remarks>
     public static void PdNodeLost(this ILoggingAdapter log, string address) =>
-        log.Warning("TKA613 Removing {Address} from the cluster: it runs PD, and no other PD node reaches it", address);
+        log.Warning("TKA613 Removing {Address} from the cluster: it runs PD, and cannot reach the meta group", address);
 
     public static void RoleChanges(this ILoggingAdapter log, string reason) =>
         log.Info("TKA609 The actor system restarts with other roles: {Reason}", reason);

@@ -7,6 +7,7 @@ using TiKvActors.Actors.Network;
 using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Health;
+using TiKvActors.Regions.Peers;
 using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Membership;
@@ -43,6 +44,9 @@ internal sealed class ConnectivityMonitor : UntypedActor, IWithTimers
     private LocalNode? _node;
     private bool _isLeaving;
 
+    /// <summary>Whether this node leads the meta group. It is known only while there is a bridge to PD.</summary>
+    private bool _leads;
+
     public ConnectivityMonitor(ClusterMembership membership)
     {
         // The last sign of life comes through another PD node, one round late.
@@ -71,6 +75,7 @@ internal sealed class ConnectivityMonitor : UntypedActor, IWithTimers
             case NextRound:
                 Probe();
                 CheckPdNode();
+                RefreshLeadership();
                 // The ticks of a periodic timer would pile up during a stall, and leave no time for responses.
                 Timers.StartSingleTimer(nameof(NextRound), message, _interval);
                 break;
@@ -79,6 +84,9 @@ internal sealed class ConnectivityMonitor : UntypedActor, IWithTimers
                 break;
             case ConnectivityProbeResponse { From: not null } response:
                 _table.Receive(response);
+                break;
+            case PeerStatus status:
+                _leads = status.Leader?.Id == status.Self.Id;
                 break;
             case LocalNode node:
                 _node = node;
@@ -140,7 +148,8 @@ internal sealed class ConnectivityMonitor : UntypedActor, IWithTimers
         _bridge = bridge;
         _connectivity.LeaderAdvice = _policy.AdviseLeader(pdNode, _group.Clock.Now);
 
-        if (_policy.ShouldDown(pdNode, [.. PdSingleton.NodesOf(site: "", state).Select(IdOf)]))
+        var isDeadlocked = _policy.IsDeadlocked(pdNode, _leads, _group.Clock.Now);
+        if (isDeadlocked || _policy.ShouldDown(pdNode, [.. PdSingleton.NodesOf(site: "", state).Select(IdOf)]))
         {
             DynamicLevelLog.Of(Context).PdNodeLost(pdNode.Address);
             _membership.Remove(pdNode);
@@ -158,6 +167,13 @@ internal sealed class ConnectivityMonitor : UntypedActor, IWithTimers
                     failure: _ => new StopChecked(IsSafe: false)
                 );
         }
+    }
+
+    private void RefreshLeadership()
+    {
+        _leads = false;
+        if (_bridge is not null)
+            Context.ActorSelection($"/user/tikv/{NodePaths.MetaName}").Tell(PeerMessage.GetStatus.Instance, Self);
     }
 
     private IEnumerable<Member> OtherMembers() =>

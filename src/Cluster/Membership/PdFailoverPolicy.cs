@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.Membership;
 
 /// <summary>Where the meta group's leader should be.</summary>
-/// <param name="HandsOver">Whether this node should give up the leadership, because another one has better links.</param>
+/// <param name="HandsOver">Whether this node should stop leading, because another one has better links.</param>
 /// <param name="Targets">The host:port of the healthy PD nodes with the best links.</param>
 internal sealed record MetaLeaderAdvice(bool HandsOver, IReadOnlyList<string> Targets);
 
@@ -23,6 +23,10 @@ internal sealed class PdFailoverPolicy(SystemAddress self, ConnectivityTable tab
     /// <summary>After an outage, a node's connections resume up to about this time apart.</summary>
     private static readonly TimeSpan _reconnectionTime = TimeSpan.FromSeconds(10);
 
+    /// <summary>Enough for several attempts to transfer the meta group's leadership.</summary>
+    private static readonly TimeSpan _handOverTime = TimeSpan.FromSeconds(10);
+
+    private TimeSpan? _blocksPdSince;
     private TimeSpan? _slowSince;
     private TimeSpan? _poorlyConnectedSince;
 
@@ -43,6 +47,17 @@ internal sealed class PdFailoverPolicy(SystemAddress self, ConnectivityTable tab
         return table.IsLost(pdNode)
             && table.Suspects.All(pdNode.Equals)
             && pdNodes.Except(witnesses).All(pdNode.Equals);
+    }
+
+    /// <summary>
+    /// Returns whether to down PD's node as the last resort: PD can't persist anything, because this node has no link
+    /// to it, and finds no other node to lead the meta group.
+    /// </summary>
+    public bool IsDeadlocked(SystemAddress pdNode, bool leads, TimeSpan now)
+    {
+        var blocksPd = leads && table.BridgeTo(pdNode) is not null;
+        _blocksPdSince = blocksPd ? _blocksPdSince ?? now : null;
+        return now - _blocksPdSince >= _handOverTime;
     }
 
     /// <summary>Ranks the PD nodes by whether they reach PD's node, and then by how many members they miss.</summary>

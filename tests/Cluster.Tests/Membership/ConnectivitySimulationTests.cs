@@ -98,15 +98,17 @@ public sealed class ConnectivitySimulationTests
     }
 
     [Fact]
-    public void Leader_that_misses_PD_hands_over_to_PDs_node_if_the_bridge_is_degraded()
+    public void Leader_that_misses_PD_downs_its_node_only_if_it_cannot_hand_over()
     {
-        var network = new Network();
+        var network = new Network { Leader = 1 };
         network.Cuts.Add((0, 1));
 
-        network.Run(LostRounds, slow: 2);
+        network.Run(rounds: 20, slow: 2);
+        Assert.False(network.Advice[1].HandsOver);
+        Assert.Empty(network.Downing);
 
-        Assert.True(network.Advice[1].HandsOver);
-        Assert.Equal(["0"], network.Advice[1].Targets);
+        network.Run(rounds: 5, slow: 2);
+        Assert.Equal([1], network.Downing);
     }
 
     private sealed class Network
@@ -130,6 +132,8 @@ public sealed class ConnectivitySimulationTests
 
         public Dictionary<int, MetaLeaderAdvice> Advice { get; } = [];
 
+        public int Leader { get; init; }
+
         public bool Converse(int a, int b) => !Cuts.Contains((a, b)) && !Cuts.Contains((b, a));
 
         public void Run(int rounds, params int[] slow)
@@ -149,7 +153,8 @@ public sealed class ConnectivitySimulationTests
             var probe = Tables[from].NextRound(others.Select(n => _ids[n]), isSlow, isDegraded: isSlow);
             var succession = _ids[.._pdNodes.Length];
             Advice[from] = _policies[from].AdviseLeader(succession[0], _now);
-            if (_policies[from].ShouldDown(succession[0], succession))
+            var isDeadlocked = _policies[from].IsDeadlocked(succession[0], leads: from == Leader, _now);
+            if (isDeadlocked || _policies[from].ShouldDown(succession[0], succession))
                 Downing.Add(from);
             if (_policies[from].ShouldLeave(succession, _now))
                 Leaving.Add(from);
