@@ -55,6 +55,7 @@
     - href: internals/architecture.md
     - href: internals/performance.md
     - href: internals/overload.md
+    - href: internals/links.md
     - href: internals/wire.md
     - href: internals/leases.md
     - href: internals/health.md

@@ -6,7 +6,7 @@ internal static class StoreProtocol
     /// The version of the protocol between stores. Messages of another version are refused. New features don't
     /// change this number: see <see cref="ClusterVersions"/>.
     /// </summary>
-    public const uint Version = 4;
+    public const uint Version = 5;
 
     public static StoreHeader Header(ulong clusterId, ulong fromStore, ulong toStore) =>
         new()

@@ -11,6 +11,8 @@ internal sealed class Inflights(int maxMessages, long maxBytes)
 
     public int Count => _messages.Count;
 
+    public long Bytes => _bytes;
+
     public bool IsFull => _messages.Count >= maxMessages || _bytes >= maxBytes;
 
     public void Add(ulong lastIndex, long bytes)

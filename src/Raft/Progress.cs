@@ -63,6 +63,8 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
             _ => true,
         };
 
+    public long InflightBytes => Inflights.Bytes;
+
     public bool CanRead => PendingRead is null && !_readFailed;
 
     /// <summary>

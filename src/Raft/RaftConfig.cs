@@ -46,8 +46,11 @@ internal sealed record RaftConfig
     /// </summary>
     public double ClockDriftBound { get; init; } = 0.1;
 
-    /// <summary>Payload bytes of the entries in one append message. A larger entry travels alone.</summary>
-    public int MaxMessageBytes { get; init; } = 1 << 20;
+    /// <summary>
+    /// Payload bytes of the entries in one append message. A larger entry travels alone. A fast link sends this much
+    /// without copying it into chunks.
+    /// </summary>
+    public int MaxMessageBytes { get; init; } = 256 << 10;
 
     /// <summary>The maximum number of unacknowledged append messages per follower.</summary>
     public int MaxInflightMessages { get; init; } = 256;

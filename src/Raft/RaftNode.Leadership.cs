@@ -513,6 +513,9 @@ internal sealed partial class RaftNode
                 continue;
             var hasSent = SendAppends(peer);
             var isStuck = !hasSent && OwesEntries(peer) && peer.Match == peer.MatchAtFollowUp;
+            // Thousands of followers may wait for one link. They get only the heartbeats that the quorum check needs.
+            if (isStuck && peer is { InflightBytes: 0, SilentChecks: 0 } && IsLinkFull(peer))
+                isStuck = false;
             peer.MatchAtFollowUp = peer.Match;
             if ((isStuck || IsInDoubt(peer)) && !IsUnresponsive(peer))
                 SendHeartbeat(peer);

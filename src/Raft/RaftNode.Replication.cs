@@ -6,6 +6,9 @@ namespace TiKvActors.Raft;
 // What is in the log: proposals, their replication and commit, snapshots, and changes of the membership.
 internal sealed partial class RaftNode
 {
+    /// <summary>A probe may be rejected, and is repeated while it waits in a link. So a larger one is sent empty.</summary>
+    private const int MaxProbeBytes = 4 << 10;
+
     /// <summary>Marks a snapshot from a peer that does not lead.</summary>
     private static readonly ByteString _peerSnapshot = ByteString.CopyFromUtf8("PassedOn");
 
@@ -130,6 +133,9 @@ internal sealed partial class RaftNode
 
     // Paper 5.3, with pipelining, flow control and fast backtracking.
 
+    /// <summary>Null if only the window of each follower limits what it is sent.</summary>
+    public IFollowerLinks? Links { get; set; }
+
     /// <summary>
     /// Takes the entries that <see cref="Ready.LogReads"/> asked for. The list is empty if they are not available, for
     /// example because they were compacted meanwhile. They are requested again if they are still needed.
@@ -205,10 +211,27 @@ internal sealed partial class RaftNode
             return SilenceOf(peer) == 0 ? SendStep.RequestSnapshot : SendStep.Nothing;
         if (idle)
             return SendStep.EmptyAppend;
+        if (peer.State == ReplicationState.Probe)
+            return peer.Next >= _log.FirstCachedIndex ? SendStep.Append : SendStep.EmptyAppend;
+        if (IsLinkFull(peer))
+            return peer is { NeedsEmptyAppend: true, InflightBytes: > 0 } ? SendStep.EmptyAppend : SendStep.Nothing;
         if (peer.Next >= _log.FirstCachedIndex)
             return SendStep.Append;
         return peer.CanRead ? SendStep.ReadJournal : SendStep.Nothing;
     }
+
+    /// <summary>Returns whether the follower's link has no room for its next entry.</summary>
+    private bool IsLinkFull(Progress peer)
+    {
+        if (peer.Next > LastIndex)
+            return false;
+        if (peer.Next < _log.FirstCachedIndex)
+            return Links?.AdmitsCatchUp(peer.Id) == false;
+        var room = RoomInLink(peer);
+        return room < int.MaxValue && room < EntryCache.SizeOf(_log.Slice(peer.Next, peer.Next, room)[0]);
+    }
+
+    private long RoomInLink(Progress peer) => (Links?.InflightLimit(peer.Id) ?? long.MaxValue) - peer.InflightBytes;
 
     /// <summary>Sends <paramref name="peer"/> everything that its window allows.</summary>
     /// <returns>True if that included an append.</returns>
@@ -219,7 +242,7 @@ internal sealed partial class RaftNode
         {
             hasSent |= step is SendStep.Append or SendStep.EmptyAppend;
             if (step == SendStep.Append)
-                SendAppend(peer, _log.Slice(peer.Next, LastIndex, _config.MaxMessageBytes));
+                SendAppend(peer, _log.Slice(peer.Next, LastIndex, Math.Min(_config.MaxMessageBytes, RoomInLink(peer))));
             else if (step == SendStep.EmptyAppend)
                 SendAppend(peer, []);
             else if (step == SendStep.ReadJournal)
@@ -232,6 +255,8 @@ internal sealed partial class RaftNode
 
     private void SendAppend(Progress peer, List<Entry> entries)
     {
+        if (peer.State == ReplicationState.Probe && entries.Sum(EntryCache.SizeOf) > MaxProbeBytes)
+            entries = [];
         var previous = peer.Next - 1;
         Send(
             new Message
@@ -588,12 +613,16 @@ internal sealed partial class RaftNode
     /// <summary>Returns whether the chosen voters are enough to commit an entry.</summary>
     public bool IsMajority(Func<ulong, bool> isChosen) => _group.Count(id => isChosen(id)) == VoteOutcome.Won;
 
-    private bool CanCommit() =>
+    private bool CanCommit() => CanCommitWith(_ => true);
+
+    /// <summary>Returns whether this leader and those chosen followers that accept entries are a majority.</summary>
+    public bool CanCommitWith(Func<ulong, bool> isChosen) =>
         IsMajority(id =>
             id == Id
             || (
                 _progress[id].State is ReplicationState.Probe or ReplicationState.Replicate
                 && SilenceOf(_progress[id]) < 2
+                && isChosen(id)
             )
         );
 

@@ -50,7 +50,16 @@ internal static class RegionTransitions
     public static bool IsMerged(RegionLocalState? state) =>
         state is { State: PeerState.Tombstone, MergeState: not null };
 
-    public static MetaPeer? FindPeer(Region region, ulong peerId) => region.Peers.FirstOrDefault(p => p.Id == peerId);
+    public static MetaPeer? FindPeer(Region region, ulong peerId)
+    {
+        for (var i = 0; i < region.Peers.Count; i++)
+        {
+            if (region.Peers[i].Id == peerId)
+                return region.Peers[i];
+        }
+
+        return null;
+    }
 
     public static Region WithSafePoint(Region region, ulong safePoint)
     {

@@ -1,4 +1,6 @@
+using System.Collections.Concurrent;
 using TiKvActors.Raft;
+using TiKvActors.Regions.Links;
 using TiKvActors.Storage.Mvcc;
 using TiKvActors.Storage.Resources;
 
@@ -8,6 +10,9 @@ namespace TiKvActors.Regions;
 internal sealed record SharedPeerResources(WriteTimestampCache ProposedWrites)
 {
     public StoreTopology Topology { get; init; } = new(0, TimeSpan.MaxValue);
+
+    /// <summary>The links to other stores, by store id.</summary>
+    public ConcurrentDictionary<ulong, LinkFlowControl> Links { get; init; } = new();
 
     public StoreWritePressure Pressure { get; init; } = new();
 

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
+using TiKvActors.Simulation.Stores;
 
 namespace TiKvActors.Simulation;
 
@@ -73,6 +74,21 @@ public class SimulationTests
         }
 
         Assert.True(coverage["splits by size"] > 10, $"{coverage}");
+    }
+
+    [Fact]
+    public void Simulation_of_narrow_links_finds_no_violation()
+    {
+        var level = SimLevel.Of("stores");
+        var coverage = new Coverage();
+        for (var seed = 1; seed <= Tier.Count(12, full: 200); seed++)
+        {
+            var result = level.Run(seed, "stores-links", level.DefaultSteps, null);
+            coverage.Add(result.Coverage);
+            Assert.True(result.Failure is null, $"seed {seed}: {result.Failure}");
+        }
+
+        Assert.All(NarrowLinkRun.Probes, probe => Assert.True(coverage[probe] > 0, probe));
     }
 
     [Fact]

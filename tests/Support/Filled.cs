@@ -47,7 +47,7 @@ internal static class Filled
             FieldType.Bytes => ByteString.CopyFrom(Bytes(random)),
             FieldType.String => Convert.ToHexString(Bytes(random)),
             FieldType.Bool => true,
-            FieldType.UInt32 => (uint)random.Next(1, int.MaxValue),
+            FieldType.UInt32 or FieldType.Fixed32 => (uint)random.Next(1, int.MaxValue),
             FieldType.UInt64 or FieldType.Fixed64 => (ulong)random.NextInt64(1, long.MaxValue),
             FieldType.Int32 => random.Next(int.MinValue, 0),
             FieldType.Int64 or FieldType.SFixed64 => random.NextInt64(long.MinValue, 0),

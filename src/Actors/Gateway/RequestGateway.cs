@@ -114,7 +114,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
                 );
                 break;
             case IRegionRequest request:
-                Accept(request, new UnaryResponder(Sender, memory), arrivedAt);
+                Accept(request, ResponderFor(request, memory), arrivedAt);
                 ScheduleSendToPeers();
                 break;
             case LocalSubrequest part:
@@ -343,11 +343,21 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
         _byPeer.Clear();
     }
 
+    private BulkRoute? FindRoute(string address) => node.Store?.Transport.FindRoute(address);
+
+    private IResponder ResponderFor(IRegionRequest request, ResponseMemory memory) =>
+        request.Context is { Sender: not RequestSender.Client }
+        && Sender is IActorRefScope { IsLocal: false }
+        && FindRoute(Sender.Path.Address.HostAndPort()) is { } route
+            ? new ForwardedResponder(Sender, route, memory)
+            : new UnaryResponder(Sender, memory);
+
     private RequestRouter NewRouter(StoreHandle store) =>
         new(
             new ActorTransport(Context.System, _pd, settings.Gateway, store.ClusterId, store.StoreId, Self)
             {
                 ResponseMemory = node.ResponseMemory,
+                FindRoute = FindRoute,
             },
             store.Keys.ApiVersion,
             settings.Gateway.DefaultDeadline

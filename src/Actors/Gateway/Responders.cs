@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Akka.Actor;
 using Google.Protobuf;
+using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Routing;
 using TiKvActors.Actors.Workarounds;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -33,7 +34,7 @@ internal abstract class MemoryReservingResponder(ResponseMemory memory) : IRespo
 
     public abstract void Respond(IMessage response);
 
-    public bool TryReserve(long bytes)
+    public virtual bool TryReserve(long bytes)
     {
         if (
             HeapMonitor.OfProcess.IsNearlyFull()
@@ -64,6 +65,26 @@ internal sealed class UnaryResponder(IActorRef sender, ResponseMemory memory) : 
         // requests of its batch are done. The response would otherwise stay on the heap although its memory no longer
         // counts against the quota.
         Interlocked.Exchange(ref _sender, ActorRefs.Nobody).Tell(response);
+    }
+}
+
+/// <summary>Responds to a request that another node has forwarded.</summary>
+internal sealed class ForwardedResponder(IActorRef sender, BulkRoute route, ResponseMemory memory)
+    : MemoryReservingResponder(memory)
+{
+    public override bool TryReserve(long bytes)
+    {
+        var total = ReservedBytes + bytes;
+        return (total < BulkRoute.MinBytes || route.Backlog.AdmitsResponse(total)) && base.TryReserve(bytes);
+    }
+
+    public override void Respond(IMessage response)
+    {
+        Release();
+        if (response.CalculateSize() < BulkRoute.MinBytes)
+            sender.Tell(response);
+        else
+            route.Tell(sender.Path, response);
     }
 }
 

@@ -1,6 +1,7 @@
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Links;
 
 namespace TiKvActors.Actors.Metrics;
 
@@ -58,6 +59,22 @@ internal static class RaftMetrics
         metrics.Counter("tikv.store.received_snapshot_chunks", "Snapshot chunks received from other stores", () =>
             counters.ReceivedSnapshotChunks.Value
         );
+        metrics.Gauge("tikv.raftstore.link_queued_bytes", "Data that waits for the link to another store", () =>
+            PerLink(backlog => backlog.Bytes)
+        );
+        metrics.Gauge(
+            "tikv.raftstore.link_wait_seconds",
+            "How long new data would wait for the link to another store; 0 unless the link is saturated",
+            () => PerLink(backlog => backlog.Wait.TotalSeconds)
+        );
+
+        IEnumerable<MetricSample> PerLink(Func<LinkBacklog, double> read) =>
+            store()
+                ?.Context.Resources.Links.Select(link => new MetricSample(
+                    read(link.Value.Backlog),
+                    ("to_store", $"{link.Key}")
+                ))
+            ?? [];
 
         int Peers() => store()?.Router.Serving ?? 0;
     }

@@ -2,6 +2,7 @@ using System.IO.Compression;
 using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Serialization;
+using TiKvActors.Protocol.Tikvpb;
 
 namespace TiKvActors.Actors.Network;
 
@@ -13,6 +14,31 @@ internal static class LinkCompression
 
     /// <summary>Limits the memory that a damaged or hostile message can claim.</summary>
     private const int MaxBytes = 64 << 20;
+
+    /// <summary>Compresses a batch's Raft messages. The SST files of snapshots are compressed already.</summary>
+    public static void Compress(StoreRaftBatch batch)
+    {
+        if (batch.Batch is not null && TryCompress(batch.Batch) is { } messages)
+        {
+            batch.CompressedBatch = messages;
+            batch.Batch = null;
+        }
+
+        if (batch.Chunk is { Envelope: null } && TryCompress(batch.Chunk) is { } chunk)
+        {
+            batch.CompressedChunk = chunk;
+            batch.Chunk = null;
+        }
+    }
+
+    /// <exception cref="InvalidDataException">The bytes are damaged.</exception>
+    public static void Expand(StoreRaftBatch batch)
+    {
+        if (batch.CompressedBatch is { } messages)
+            batch.Batch = Expand(messages, BatchRaftMessage.Parser);
+        if (batch.CompressedChunk is { } chunk)
+            batch.Chunk = Expand(chunk, LinkChunk.Parser);
+    }
 
     /// <returns>Null unless that saves a tenth.</returns>
     public static CompressedMessage? TryCompress(IMessage message)

@@ -18,7 +18,10 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
     /// </summary>
     public sealed record MakeSnapshot(ulong RegionId, ulong ToPeer, ulong MinIndex);
 
-    private sealed record PausedChunk(SnapshotChunkResponse Chunk, IActorRef Receiver);
+    /// <param name="Route">Null if this store has no working link to the receiver's.</param>
+    public sealed record ServeChunk(SnapshotChunkRequest Request, BulkRoute? Route);
+
+    private sealed record OutgoingChunk(SnapshotChunkResponse Chunk, IActorRef Receiver, BulkRoute? Route);
 
     private sealed record DropIdle;
 
@@ -64,12 +67,12 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
             case MakeSnapshot make:
                 _offers.Make(make.RegionId, make.ToPeer, make.MinIndex, Sender, _clock.Now);
                 break;
-            case SnapshotChunkRequest request:
+            case ServeChunk(var request, var route):
                 if (_offers.Serve(request, _clock.Now) is { } chunk)
-                    Send(chunk, request);
+                    SendAtRate(new OutgoingChunk(chunk, Sender, route), request);
                 break;
-            case PausedChunk paused:
-                paused.Receiver.Tell(paused.Chunk);
+            case OutgoingChunk paused:
+                Send(paused);
                 break;
             case DropIdle:
                 _offers.DropIdle(_clock.Now);
@@ -80,7 +83,15 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
         }
     }
 
-    private void Send(SnapshotChunkResponse chunk, SnapshotChunkRequest request)
+    private static void Send(OutgoingChunk outgoing)
+    {
+        if (outgoing.Route is { } route)
+            route.Tell(outgoing.Receiver.Path, outgoing.Chunk);
+        else
+            outgoing.Receiver.Tell(outgoing.Chunk);
+    }
+
+    private void SendAtRate(OutgoingChunk outgoing, SnapshotChunkRequest request)
     {
         var pause = TimeSpan.Zero;
         if (!request.IsUrgent)
@@ -88,12 +99,12 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
             // A chunk waits only for the earlier ones. If it waited for itself, here and in the receiver, the pauses
             // would add up.
             pause = _rate.Add(0, _clock.Now);
-            _rate.Add(chunk.Data.Length, _clock.Now);
+            _rate.Add(outgoing.Chunk.Data.Length, _clock.Now);
         }
 
         if (pause == TimeSpan.Zero)
-            Sender.Tell(chunk);
+            Send(outgoing);
         else
-            Timers.StartSingleTimer((Sender, request.Chunk), new PausedChunk(chunk, Sender), pause);
+            Timers.StartSingleTimer((Sender, request.Chunk), outgoing, pause);
     }
 }

@@ -1,48 +1,41 @@
 using Akka.Actor;
 using Akka.Event;
+using Google.Protobuf;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Network;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Protocol.RaftServerpb;
-using TiKvActors.Protocol.Tikvpb;
+using TiKvActors.Protocol.Serialization;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Links;
 using TiKvActors.Regions.Peers.Shell;
-using TiKvActors.Regions.Stores;
 
 namespace TiKvActors.Actors.Regions;
 
 /// <summary>
-/// Sends the messages of this store's peers to one other store. All waiting messages are sent as one (TiKV's
-/// <c>BatchRaftMessage</c> with an additional header). Raft tolerates lost messages, so nothing is acknowledged or
-/// resent. As long as the store's address is unknown, the queue is bounded, and drops the oldest messages first.
-/// Compare TiKV's src/server/raft_client.rs.
+/// Sends batches of messages to one other store, as its <see cref="LinkFlowControl"/> releases them. Compare TiKV's
+/// src/server/raft_client.rs.
 /// </summary>
 /// <param name="report">Returns the report that goes with every batch. Called on the link's thread.</param>
-/// <param name="queue">Senders must add all Raft messages to it before they send them here.</param>
 internal sealed class StoreLink(
     StoreHeader header,
     Func<JournalReport> report,
     StoreContext store,
-    QueueLength queue,
+    LinkFlowControl flow,
     bool compresses
 ) : UntypedActor
 {
-    /// <summary>The maximum size of the Raft messages in one remote message.</summary>
-    private const int BatchBytes = 1 << 20;
+    /// <summary>Other threads refill the link, so its mailbox needs a turn in between.</summary>
+    private const int BatchesPerTurn = 16;
 
-    /// <summary>The maximum number of messages that wait for the store's address. Raft resends dropped ones.</summary>
-    private const int MaxWaiting = 8192;
+    private static readonly TimeSpan _warningInterval = TimeSpan.FromMinutes(1);
 
     /// <param name="Address">The host:port of the store's Akka endpoint.</param>
     public sealed record AddressKnown(string Address);
 
-    /// <summary>Sends a batch for its heartbeat, even if no peer has a message for the other store.</summary>
-    public sealed class HeartbeatDue
-    {
-        public static readonly HeartbeatDue Instance = new();
-    }
+    /// <summary>Sends a message to an actor on the other store's node, with the sender of this message.</summary>
+    public sealed record Carry(IMessage Message, ActorPath Recipient) : INoSerializationVerificationNeeded;
 
     /// <summary>Tells the other store that this one needs safe timestamps, for regions that are led there.</summary>
     public sealed record WantsSafeTs;
@@ -53,31 +46,29 @@ internal sealed class StoreLink(
     /// </summary>
     public sealed record Probe(TimeSpan SentAt);
 
-    private sealed class Flush
+    /// <summary>Tells the store that the link has room for the waiting writes of these regions.</summary>
+    public sealed record Drained(IReadOnlyList<ulong> RegionIds);
+
+    /// <summary>Sends the batches that are due.</summary>
+    public sealed class Flush
     {
         public static readonly Flush Instance = new();
     }
 
-    private readonly Queue<RaftMessage> _waiting = new();
     private readonly StoreTopology _topology = store.Resources.Topology;
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
     private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private string? _address;
     private ActorSelection? _remote;
-    private bool _flushing;
-    private long _dropped;
+    private long _reportedDrops;
+    private TimeSpan _nextWarningAt;
 
     protected override void OnReceive(object message)
     {
         switch (message)
         {
-            case RaftMessage raft:
-                Enqueue(raft);
-                break;
-            case HeartbeatDue:
-                // The batch of the waiting messages has a heartbeat as well.
-                if (_waiting.Count == 0)
-                    Send(new StoreRaftBatch());
+            case Carry carry:
+                flow.Send(new LinkMessage(carry.Message, EnvelopeOf(carry)));
                 break;
             case Probe probe:
                 _remote?.Tell(new Identify(probe.SentAt.Ticks), Context.Parent);
@@ -86,13 +77,12 @@ internal sealed class StoreLink(
                 Send(new StoreRaftBatch { WantsSafeTs = true });
                 break;
             case CheckLeaderRequest request:
-                Send(new StoreRaftBatch { CheckLeader = request });
+                Send(new StoreRaftBatch { CheckLeader = request }, request.CalculateSize());
                 break;
             case CheckLeaderResponse response:
-                Send(new StoreRaftBatch { LeadersChecked = response });
+                Send(new StoreRaftBatch { LeadersChecked = response }, response.CalculateSize());
                 break;
             case Flush:
-                _flushing = false;
                 SendWaiting();
                 break;
             case AddressKnown known when known.Address != _address:
@@ -111,35 +101,17 @@ internal sealed class StoreLink(
         }
     }
 
-    private void Enqueue(RaftMessage message)
-    {
-        _waiting.Enqueue(message);
-        if (_remote is null)
+    private LinkEnvelope EnvelopeOf(Carry carry) =>
+        new()
         {
-            LimitWaiting();
-            return;
-        }
+            Manifest = Manifests.Of(carry.Message),
+            Recipient = carry.Recipient.ToString(),
+            Sender = Sender.Path.ToStringWithoutAddress(),
+        };
 
-        if (_flushing)
-            return;
-        // Flush after all messages that are already in the mailbox, so that they are sent as one.
-        _flushing = true;
-        Self.Tell(Flush.Instance);
-    }
-
-    private void LimitWaiting()
+    private void Send(StoreRaftBatch batch, int bytes = 0)
     {
-        if (_waiting.Count <= MaxWaiting)
-            return;
-        _waiting.Dequeue();
-        queue.Leave(1);
-        _dropped++;
-        if (_dropped == 1)
-            _log.MessagesDropped(header.ToStoreId, _dropped);
-    }
-
-    private void Send(StoreRaftBatch batch)
-    {
+        flow.Stamp(batch, bytes, store.Now);
         batch.Header = header;
         batch.Journal = report();
         batch.Heartbeat = store.Liveness.HeartbeatTo(header.ToStoreId, store.Now);
@@ -151,37 +123,33 @@ internal sealed class StoreLink(
     {
         if (_remote is null)
             return;
-        if (_dropped > 1)
-            _log.MessagesDropped(header.ToStoreId, _dropped);
-        _dropped = 0;
-        while (_waiting.Count > 0)
+        var sent = 0;
+        while (sent < BatchesPerTurn && flow.TakeBatch(out var bytes) is { } batch)
         {
-            var batch = new BatchRaftMessage();
-            var bytes = 0;
-            while (_waiting.TryPeek(out var next))
+            if (compresses && _topology.IsRemote(header.ToStoreId))
             {
-                bytes += ApproximateSize(next);
-                if (batch.Msgs.Count > 0 && bytes > BatchBytes)
-                    break;
-                batch.Msgs.Add(_waiting.Dequeue());
+                LinkCompression.Compress(batch);
+                bytes = batch.CalculateSize();
             }
 
-            queue.Leave(batch.Msgs.Count);
-            Send(
-                compresses
-                && _topology.IsRemote(header.ToStoreId)
-                && LinkCompression.TryCompress(batch) is { } compressed
-                    ? new StoreRaftBatch { CompressedBatch = compressed }
-                    : new StoreRaftBatch { Batch = batch }
-            );
+            Send(batch, bytes);
+            sent++;
         }
+
+        if (sent == BatchesPerTurn)
+            Self.Tell(Flush.Instance);
+        if (flow.Backlog.TakeWaitersIfEmpty() is { } regionIds)
+            Context.Parent.Tell(new Drained(regionIds));
+        WarnOfDrops();
     }
 
-    private static int ApproximateSize(RaftMessage message)
+    private void WarnOfDrops()
     {
-        var bytes = 128;
-        foreach (var entry in message.Message?.Entries ?? [])
-            bytes += 32 + entry.Data.Length + entry.Context.Length;
-        return bytes;
+        var dropped = flow.DroppedMessages - _reportedDrops;
+        if (dropped == 0 || store.Now < _nextWarningAt)
+            return;
+        _log.MessagesDropped(header.ToStoreId, dropped);
+        _reportedDrops += dropped;
+        _nextWarningAt = store.Now + _warningInterval;
     }
 }

@@ -1,13 +1,14 @@
 using System.Collections.Concurrent;
 using Akka.Actor;
+using Google.Protobuf;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Network;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
-using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Health;
+using TiKvActors.Regions.Links;
 using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Storage;
@@ -25,7 +26,6 @@ internal sealed class StoreTransport(
     StoreContext store,
     StoreEngines engines,
     NodeHealth health,
-    QueueLength queue,
     bool compresses
 )
 {
@@ -34,6 +34,9 @@ internal sealed class StoreTransport(
     private static readonly TimeSpan _probeInterval = TimeSpan.FromSeconds(3);
 
     private readonly ConcurrentDictionary<ulong, IActorRef> _links = new();
+    private readonly ConcurrentDictionary<ulong, LinkFlowControl> _flows = store.Resources.Links;
+    private readonly ConcurrentDictionary<string, ulong> _storesByAddress = new();
+    private readonly ChunkAssembler _chunks = new(LinkLimits.Default);
     private readonly Dictionary<ulong, string> _addresses = [];
     private readonly StoreTopology _topology = store.Resources.Topology;
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(host.System);
@@ -81,15 +84,25 @@ internal sealed class StoreTransport(
     /// <summary>Sends a message to a peer on another store. Drops it if there is no link yet. Thread-safe.</summary>
     public void Send(RaftMessage message)
     {
-        if (_links.TryGetValue(message.ToPeer.StoreId, out var link))
-        {
-            queue.Enter(1);
-            link.Tell(message);
-        }
+        if (_flows.TryGetValue(message.ToPeer.StoreId, out var flow))
+            flow.Send(new LinkMessage(message));
         else
-        {
             host.Self.Tell(new StoreMessage.LinkNeeded(message.ToPeer.StoreId));
-        }
+    }
+
+    /// <summary>
+    /// Returns the link that carries large messages to a node; null if no store serves there. Thread-safe.
+    /// </summary>
+    public BulkRoute? FindRoute(string address)
+    {
+        if (!_storesByAddress.TryGetValue(address, out var storeId))
+            return null;
+        var flow = _flows[storeId];
+        if (!flow.IsSilent(store.Now) || flow.Backlog.Wait > TimeSpan.Zero)
+            return new BulkRoute(_links[storeId], flow.Backlog);
+        // Stores without common regions don't notice each other's return otherwise.
+        flow.SendHeartbeat();
+        return null;
     }
 
     /// <summary>Sends a peer's request to PD. Thread-safe.</summary>
@@ -103,8 +116,11 @@ internal sealed class StoreTransport(
     {
         if (_addresses.GetValueOrDefault(storeId) == address)
             return false;
+        if (_addresses.TryGetValue(storeId, out var former))
+            _storesByAddress.TryRemove(KeyValuePair.Create(former, storeId));
         _addresses[storeId] = address;
         LinkTo(storeId);
+        _storesByAddress[address] = storeId;
         return true;
     }
 
@@ -113,10 +129,22 @@ internal sealed class StoreTransport(
         store.Liveness.SetHealth(health.Report);
         foreach (var storeId in store.Liveness.TakeDueHeartbeats())
         {
-            if (_links.TryGetValue(storeId, out var link))
-                link.Tell(StoreLink.HeartbeatDue.Instance);
+            if (_flows.TryGetValue(storeId, out var flow))
+                flow.SendHeartbeat();
             else
                 LinkTo(storeId);
+        }
+    }
+
+    public void TickLinks()
+    {
+        var now = store.Now;
+        _chunks.DropAbandoned(now);
+        foreach (var (storeId, flow) in _flows)
+        {
+            flow.Tick(now);
+            if (flow.Backlog.IsBusy && _addresses.TryGetValue(storeId, out var address))
+                health.NoteBusyLink(address, now);
         }
     }
 
@@ -164,6 +192,7 @@ internal sealed class StoreTransport(
 
         if (batch.Heartbeat is { } heartbeat)
             OnHeartbeat(from, heartbeat, now);
+        _flows.GetValueOrDefault(from)?.Receive(batch, now);
         return true;
     }
 
@@ -174,19 +203,38 @@ internal sealed class StoreTransport(
             health.Receive(address, heartbeat.Health, roundTrip.Value, now);
     }
 
-    public BatchRaftMessage? MessagesIn(StoreRaftBatch batch)
+    /// <summary>Returns the Raft messages of an accepted batch. Delivers a message to an actor itself.</summary>
+    public IReadOnlyList<RaftMessage> Unpack(StoreRaftBatch batch)
     {
         try
         {
-            return batch.CompressedBatch is { } compressed
-                ? LinkCompression.Expand(compressed, BatchRaftMessage.Parser)
-                : batch.Batch;
+            LinkCompression.Expand(batch);
+            IReadOnlyList<RaftMessage> messages = batch.Batch?.Msgs ?? [];
+            if (batch.Chunk is null || _chunks.Add(batch.Header.FromStoreId, batch.Chunk, store.Now) is not { } whole)
+                return messages;
+            if (whole.Envelope is null)
+                return [.. messages, (RaftMessage)whole.Body];
+            Deliver(whole.Body, whole.Envelope);
+            return messages;
         }
         catch (InvalidDataException e)
         {
             LogRefusal(batch.Header, e.Message);
-            return null;
+            return [];
         }
+    }
+
+    private void Deliver(IMessage message, LinkEnvelope envelope)
+    {
+        var provider = ((ExtendedActorSystem)host.System).Provider;
+        if (
+            !ActorPath.TryParse($"{host.SenderAddress}{envelope.Sender}", out var sender)
+            || !ActorPath.TryParse(envelope.Recipient, out var recipient)
+            || recipient.Address != provider.DefaultAddress
+        )
+            throw new InvalidDataException("a chunk is not addressed to an actor of this node");
+        // The overload for strings caches its results, and would return actors that have been replaced since.
+        provider.ResolveActorRef(recipient).Tell(message, provider.ResolveActorRef(sender));
     }
 
     /// <summary>
@@ -228,12 +276,17 @@ internal sealed class StoreTransport(
             var name = role.NameOf(storeId);
             var header = HeaderTo(storeId);
             var report = () => detector.ReportFor(name);
+            var incarnation = (ulong)Random.Shared.NextInt64();
+            var flow = new LinkFlowControl(LinkLimits.Default, incarnation, () =>
+                _links[storeId].Tell(StoreLink.Flush.Instance)
+            );
             link = host.ActorOf(
-                () => new StoreLink(header, report, store, queue, compresses),
+                () => new StoreLink(header, report, store, flow, compresses),
                 "tikv.internal.dispatchers.store",
                 $"link-{storeId}"
             );
             _links[storeId] = link;
+            _flows[storeId] = flow;
             if (!_addresses.ContainsKey(storeId))
                 AddressMissing?.Invoke();
         }

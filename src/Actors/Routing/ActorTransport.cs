@@ -1,6 +1,7 @@
 using Akka.Actor;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Network;
+using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -47,6 +48,9 @@ internal sealed class ActorTransport(
     /// </summary>
     public MemoryQuota? ResponseMemory { get; init; }
 
+    /// <summary>Returns the route for large requests to a node, by its address; null if there is none.</summary>
+    public Func<string, BulkRoute?> FindRoute { get; init; } = _ => null;
+
     public CallEnvironment Environment { get; } = new NodeEnvironment(time ?? TimeProvider.System, settings);
 
     public RegionRouter NewRouter(KeySpace keys) => new(keys, this, this, Environment);
@@ -64,6 +68,7 @@ internal sealed class ActorTransport(
         var loss = isLocal
             ? CancellationToken.None
             : _connections.LossOf(address) ?? throw new StoreUnreachableException(address, "the connection was lost");
+        var route = isLocal ? null : ReserveRoute(address, request, attempt.Timeout);
         using var end = CancellationTokenSource.CreateLinkedTokenSource(attempt.Token, loss);
         // While the thread pool is busy, responses wait for it, and the readers continue making more.
         using var memory = isLocal && ResponseMemory is { } quota ? new MemoryAccount(quota) : null;
@@ -78,9 +83,7 @@ internal sealed class ActorTransport(
                     Timeout.InfiniteTimeSpan,
                     end.Token
                 )
-                : await system
-                    .ActorSelection(NodePaths.Kv(system, address))
-                    .Ask<IRegionResponse>(request, Timeout.InfiniteTimeSpan, end.Token);
+                : await AskRemoteAsync(address, request, route, end.Token);
         }
         catch (OperationCanceledException) when (loss.IsCancellationRequested)
         {
@@ -98,6 +101,35 @@ internal sealed class ActorTransport(
         )
             throw new RegionCallException(error);
         return response;
+    }
+
+    /// <returns>Null if the request is to be sent directly.</returns>
+    /// <exception cref="StoreUnreachableException">The link has no room for the request.</exception>
+    private BulkRoute? ReserveRoute(string address, IRegionRequest request, TimeSpan timeout)
+    {
+        var bytes = request.CalculateSize();
+        if (bytes < BulkRoute.MinBytes || FindRoute(address) is not { } route)
+            return null;
+        if (!route.Backlog.Admits(bytes, pendingBytes: 0, timeout))
+            throw new StoreUnreachableException(address, "the link is saturated", isBusy: true);
+        route.Backlog.Reserve(bytes);
+        // The other store counts from the request's arrival.
+        var timeLeft = timeout - route.Backlog.Wait;
+        request.Context.MaxExecutionDurationMs = (ulong)Math.Max(1, timeLeft.TotalMilliseconds);
+        return route;
+    }
+
+    private Task<IRegionResponse> AskRemoteAsync(
+        string address,
+        IRegionRequest request,
+        BulkRoute? route,
+        CancellationToken cancellation
+    )
+    {
+        var path = NodePaths.Kv(system, address);
+        return route is null
+            ? system.ActorSelection(path).Ask<IRegionResponse>(request, Timeout.InfiniteTimeSpan, cancellation)
+            : route.AskAsync<IRegionResponse>(ActorPath.Parse(path), request, cancellation);
     }
 
     public async Task<TResponse> AskAsync<TResponse>(Call call, Func<IPdRequest> build)

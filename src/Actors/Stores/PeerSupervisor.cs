@@ -1,6 +1,7 @@
 using Akka.Actor;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
@@ -63,15 +64,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
         Keys = new KeyKindClassifier(role.Ident.ApiVersion, node.Engines);
         var sendRate = new SnapshotRateLimiter(settings.Snapshot, node.RequestsPerCore);
         Workers = new StoreWorkers(host, settings, Store, Keys, Queues, node.Engines.Data, node.Snapshots, sendRate);
-        Transport = new StoreTransport(
-            host,
-            role,
-            Store,
-            node.Engines,
-            node.Health,
-            Queues.Linking,
-            settings.CompressesLinks
-        );
+        Transport = new StoreTransport(host, role, Store, node.Engines, node.Health, settings.CompressesLinks);
         _peers = new StorePeers<IActorRef>(this, Store.Engine, Store.Ranges, settings.Store, Store.StoreId);
         _pulls = new SnapshotPulls<IActorRef, IActorRef>(
             settings.Snapshot.MaxReceiving,
@@ -170,6 +163,10 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
             case StoreRaftBatch batch:
                 Deliver(batch);
                 return true;
+            case StoreLink.Drained drained:
+                foreach (var regionId in drained.RegionIds)
+                    Router.Find(regionId)?.Tell(new PeerMessage.LinkDrained());
+                return true;
             case TickTimer:
                 Tick();
                 return true;
@@ -177,7 +174,8 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
                 _isTickInProgress = false;
                 return true;
             case SnapshotChunkRequest { Key.ToPeer: not null } request when Transport.Accept(request.Header):
-                Workers.SnapshotSourceOf(request.Key.RegionId).Forward(request);
+                var route = Transport.FindRoute(_host.SenderAddress.HostAndPort());
+                Workers.SnapshotSourceOf(request.Key.RegionId).Forward(new SnapshotSource.ServeChunk(request, route));
                 return true;
             case SnapshotChunkRequest or StoreMessage.HeartbeatDue:
                 return true;
@@ -245,7 +243,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
     {
         if (!Transport.Accept(batch))
             return false;
-        foreach (var message in Transport.MessagesIn(batch)?.Msgs ?? [])
+        foreach (var message in Transport.Unpack(batch))
             _peers.Deliver(message);
         return true;
     }
@@ -272,6 +270,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
     {
         var now = Store.Now;
         Transport.SendDueHeartbeats();
+        Transport.TickLinks();
         _cachedLog.DivideAmong(Store.Counters.Leaders);
         if (_isTickInProgress || !Store.Ticks.Advance(now))
             return;

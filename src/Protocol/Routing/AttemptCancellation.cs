@@ -35,6 +35,9 @@ internal sealed class AttemptCancellation : CancellationTokenSource
     /// </summary>
     public bool IsNearlyOver => _time.GetElapsedTime(_start) > _limit * 0.8;
 
+    /// <summary>The time until the limit.</summary>
+    public TimeSpan TimeLeft => _limit - _time.GetElapsedTime(_start);
+
     /// <summary>
     /// Excludes queueing time from the timeout. Otherwise a long queue would send only requests that are about to time
     /// out, and the store would work for callers that have given up.
@@ -54,8 +57,7 @@ internal sealed class AttemptCancellation : CancellationTokenSource
     {
         if (_countedTime is { } counted)
         {
-            var untilLimit = _limit - _time.GetElapsedTime(_start);
-            var left = Math.Min((Timeout - counted()).Ticks, untilLimit.Ticks);
+            var left = Math.Min((Timeout - counted()).Ticks, TimeLeft.Ticks);
             if (left >= TimeSpan.TicksPerMillisecond)
             {
                 _timer.Change(TimeSpan.FromTicks(left), _never);

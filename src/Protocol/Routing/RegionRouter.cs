@@ -143,7 +143,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
             return null;
         }
 
-        var timeout = TimeoutOf(request);
+        var timeout = TimeoutOf(request) + TransferTimeOf(request);
         using var attempt = call.StartStoreAttempt(timeout);
         FillContext(context, call, region, peer, attempt.Timeout);
         environment.OnSending(context, address);
@@ -341,6 +341,10 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
             region.ForgetFailures();
         }
     }
+
+    /// <summary>Returns the time that a large request gets to cross narrow links: 2 s for each MiB.</summary>
+    private static TimeSpan TransferTimeOf(IRegionRequest request) =>
+        TimeSpan.FromMilliseconds(125 * (request.CalculateSize() / (64 << 10)));
 
     private TimeSpan TimeoutOf(IRegionRequest request) =>
         request switch

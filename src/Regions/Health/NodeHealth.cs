@@ -70,6 +70,19 @@ internal sealed class NodeHealth(HealthConfig config)
     }
 
     /// <summary>
+    /// Ignores the delay of a link for a while, because this node's own data causes it. Moving the node's leaders would
+    /// only move that load.
+    /// </summary>
+    public void NoteBusyLink(string node, TimeSpan now)
+    {
+        lock (_gate)
+        {
+            if (_others.TryGetValue(node, out var other))
+                other.BusyUntil = now + config.Window / 3;
+        }
+    }
+
+    /// <summary>
     /// Updates the verdict. Call it <see cref="HealthConfig.SampleInterval"/> after the last call: any further time
     /// counts as a wait for the CPU.
     /// </summary>
@@ -112,7 +125,7 @@ internal sealed class NodeHealth(HealthConfig config)
         _space.Add(sample.IsDiskFull ? _fullDiskDelay : TimeSpan.Zero, Baseline(HealthCause.DiskSpace), elapsed, now);
         var networkBaseline = Baseline(HealthCause.Network);
         foreach (var other in _others.Values)
-            other.Link.Add(other.TakeLinkDelay(elapsed), networkBaseline, elapsed, now);
+            other.Link.Add(other.TakeLinkDelay(elapsed), now < other.BusyUntil ? null : networkBaseline, elapsed, now);
     }
 
     private static TimeSpan DelayOf(DiskDelays disk, TimeSpan minStall) =>
@@ -232,6 +245,8 @@ internal sealed class NodeHealth(HealthConfig config)
         private TimeSpan _linkDelay;
 
         public DelayTracker Link { get; } = new(config);
+
+        public TimeSpan BusyUntil { get; set; }
 
         public TimeSpan HeardAt { get; private set; }
 

@@ -79,6 +79,7 @@ internal sealed class Peer
         _backlog = new PeerBacklog(Raft, store.Pressure, Storage.Segments, store.RaftLogSpace);
         Validator = new RequestValidator(Replica, Raft, Liveness);
         Requests = new PeerRequestDispatcher(Replica, Raft, Validator, _sender, store, random);
+        Raft.Links = Requests.Links;
         IncomingSnapshot = new IncomingSnapshot(Replica, Raft, Requests);
         Transfer = new LeadershipTransfer(Replica, Raft, Requests, Liveness, store.Topology);
         Removal = new StalePeerDetector(Replica, Raft, Requests);
@@ -242,7 +243,7 @@ internal sealed class Peer
     }
 
     /// <summary>Handles the store's messages that need no worker. Returns false for all others.</summary>
-    internal bool Receive(object message)
+    internal bool Receive(object message, TimeSpan now)
     {
         switch (message)
         {
@@ -254,6 +255,9 @@ internal sealed class Peer
                 return true;
             case PeerMessage.LogEntriesRead read:
                 Storage.ProvideEntries(read.Read, read.Entries);
+                return true;
+            case PeerMessage.LinkDrained:
+                ReleaseThrottled(now);
                 return true;
             case PeerMessage.MergedAway:
                 Removal.BecomeTombstone();
@@ -444,7 +448,11 @@ internal sealed class Peer
         foreach (var requestId in ready.DroppedReads)
             Requests.Reads.OnReadDropped(requestId);
         foreach (var read in ready.LogReads)
+        {
+            Requests.Links.Reserve(read, Storage.Segments.TotalBytes);
             Storage.ReadEntries(read);
+        }
+
         foreach (var request in ready.SnapshotRequests)
         {
             OutgoingSnapshots.OnRequested(request);

@@ -78,6 +78,9 @@ internal static class PeerMessage
     /// </summary>
     public sealed record GiveUp(RegionEpoch Epoch);
 
+    /// <summary>Tells a leader that a link has room for its waiting writes.</summary>
+    public sealed record LinkDrained;
+
     /// <summary>Stops the peer, because its store closes. All requests that still wait fail.</summary>
     public sealed class Stop
     {

@@ -36,7 +36,8 @@ internal sealed class PeerRequestDispatcher : ITxnSchedulerHost
         Scheduler = new TxnScheduler(this, replica.Config, store);
         Reads = new PeerReads(replica, raft, validator, Scheduler, sender, random);
         Proposals = new ProposalQueue(replica, raft, Scheduler);
-        Throttle = new WriteThrottle(replica, Proposals, store.Pressure);
+        Links = new FollowerLinks(replica, raft, store.Links);
+        Throttle = new WriteThrottle(replica, Proposals, Links, store.Pressure);
         Proposer = new Proposer(replica, raft, Scheduler, Proposals);
     }
 
@@ -47,6 +48,8 @@ internal sealed class PeerRequestDispatcher : ITxnSchedulerHost
     public PeerReads Reads { get; }
 
     internal ProposalQueue Proposals { get; }
+
+    internal FollowerLinks Links { get; }
 
     internal WriteThrottle Throttle { get; }
 

@@ -3,16 +3,22 @@ using TiKvActors.Regions.Monitoring;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Queues writes that add data, in FIFO order, while the region or its store is overloaded. A waiting write applies
-/// backpressure to its sender, whereas a refused one is sent again. So a write is refused only if it has waited too
-/// long. All other requests pass.
+/// Queues writes that add data, in FIFO order, while the region, its store or the links to a majority are overloaded. A
+/// waiting write applies backpressure to its sender, whereas a refused one is sent again. So a write is refused only if
+/// it has waited too long. All other requests pass.
 /// </summary>
-internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals, StoreWritePressure store)
+internal sealed class WriteThrottle(
+    Replica replica,
+    ProposalQueue proposals,
+    FollowerLinks links,
+    StoreWritePressure store
+)
 {
     /// <summary>Requests that have had no effect yet. The gateway limits their size.</summary>
     private readonly Queue<Waiting> _waiting = new();
 
     private WriteRateLimiter? _splitLimiter;
+    private bool _waitsForLinks;
 
     /// <summary>The write pressure from an overdue split, from 0 to 1.</summary>
     public double SplitPressure { get; set; }
@@ -35,8 +41,16 @@ internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals, St
         var limiter = SlowestLimiter();
         var position = limiter?.Enqueue(bytes, now) ?? 0;
         var write = new Waiting(request, limiter, position, now + replica.Config.MaxThrottleTime);
-        if (IsEmpty && MayProceed(write, now))
+        if (IsEmpty && TryProceed(write, now))
             return true;
+        // If the client timed out during the wait, it could not tell that the write had no effect.
+        if (request.Deadline - now < 2 * replica.Config.MaxThrottleTime && _waitsForLinks && links.IsAnySaturated)
+        {
+            limiter?.Refund(bytes);
+            Refuse(request);
+            return false;
+        }
+
         request.Timeline?.Enter(RequestStage.Throttle);
         _waiting.Enqueue(write);
         return false;
@@ -49,7 +63,7 @@ internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals, St
     {
         while (_waiting.TryPeek(out var next))
         {
-            if (MayProceed(next, now))
+            if (TryProceed(next, now))
                 return _waiting.Dequeue().Request;
             if (now < next.Until)
                 break;
@@ -82,9 +96,16 @@ internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals, St
         return ofStore > 0 ? store.RateLimiter : null;
     }
 
-    private bool MayProceed(Waiting write, TimeSpan now) =>
-        proposals.HasRoomFor(write.Request)
-        && (write.RateLimiter is null || write.RateLimiter.IsDue(write.Position, now));
+    private bool TryProceed(Waiting write, TimeSpan now)
+    {
+        var request = write.Request;
+        var isDue =
+            proposals.HasRoomFor(request)
+            && (write.RateLimiter is null || write.RateLimiter.IsDue(write.Position, now));
+        _waitsForLinks =
+            isDue && !links.TryReserve(request.AddedBytes, proposals.PendingWriteBytes, request.Deadline - now);
+        return isDue && !_waitsForLinks;
+    }
 
     private void Refuse(RegionRequest request) => replica.Reply(request, replica.Busy(Reason()));
 
@@ -92,8 +113,10 @@ internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals, St
     {
         if (SplitPressure > store.Level)
             return $"{replica.RegionName} is too large, and waits for its split";
-        return store.Level > 0
-            ? store.Reason
+        if (store.Level > 0)
+            return store.Reason;
+        return _waitsForLinks
+            ? $"the links to the followers of {replica.RegionName} are saturated"
             : $"{replica.RegionName} already has {proposals.PendingWriteBytes} bytes of waiting writes";
     }
 

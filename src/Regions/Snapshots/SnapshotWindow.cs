@@ -2,7 +2,7 @@ namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
 /// Decides how many chunks of a snapshot are in progress: enough to keep a long link busy, but not so many that they
-/// queue up on a narrow one. Raft's messages would wait behind them.
+/// queue up on a narrow one. They would take the sender's memory, and their requests would time out.
 /// </summary>
 internal sealed class SnapshotWindow(TimeSpan roundTrip, long bytesPerSecond)
 {

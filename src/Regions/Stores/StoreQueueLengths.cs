@@ -17,12 +17,6 @@ internal sealed class StoreQueueLengths
     /// that the gateway admits.
     /// </summary>
     public QueueLength Reading { get; } = new();
-
-    /// <summary>
-    /// Messages that wait in the links to other stores. Limited by Raft's flow control. A link without an address drops
-    /// the oldest ones.
-    /// </summary>
-    public QueueLength Linking { get; } = new();
 }
 
 /// <summary>The current and the highest length of a queue. Thread-safe.</summary>

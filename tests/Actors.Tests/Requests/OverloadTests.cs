@@ -262,7 +262,11 @@ public sealed class OverloadTests
             // gateway.
             Assert.InRange(services.Queues.Reading.Most, 0, 2 * MaxRequests);
             // Raft limits the messages in flight to each of the two followers. Each message may have a response.
-            Assert.InRange(services.Queues.Linking.Most, 0, 4 * services.Context.Config.Raft.MaxInflightMessages);
+            Assert.InRange(
+                services.Context.Resources.Links.Values.Sum(link => link.PeakMessages),
+                0,
+                4 * services.Context.Config.Raft.MaxInflightMessages
+            );
             // A peer has one journal write at a time, and log compaction adds a snapshot and a deletion. On PD's node,
             // PD writes to the journal, too.
             Assert.InRange(state.Engines.Journal.Statistics.LargestBatch, 0, 32);

@@ -128,6 +128,20 @@ public class NodeHealthTests
         Assert.Equal("a: Network", Run(5));
     }
 
+    [Fact]
+    public void Node_that_saturates_its_own_links_is_not_degraded()
+    {
+        Run(1);
+        _roundTrip = (from, to) => from == A || to == A ? 0.25 : 0.001;
+        for (var i = 0; i < 20; i++)
+        {
+            A.Health.NoteBusyLink(B.Name, _now);
+            Assert.Equal("", Run(0.4));
+        }
+
+        Assert.Equal("a: Network", Run(6));
+    }
+
     /// <summary>When the links return, the heartbeats that were held up complete one long round trip.</summary>
     [Theory]
     [InlineData(1, false, "")]

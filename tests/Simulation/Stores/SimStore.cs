@@ -90,6 +90,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     public SimFeeds? Feeds { get; private set; }
 
+    public SimLinks? Links { get; private set; }
+
     public RangeOwnership Ranges { get; private set; } = new();
 
     public ReadProgressTable Progress { get; private set; } = new();
@@ -230,6 +232,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         );
         Health = new SimHealth(this);
         Health.Start();
+        Links = Cluster.Profile.HasLinks ? new SimLinks(this) : null;
         PeerWatchdog = new PeerWatchdog<Peer>(threads: 1, Cluster.Raft.ElectionTimeoutTicks);
         _reports = new RegionHeartbeatSchedule(Counters.Leaderships, SendReport);
         _safeTimestamps = new SafeTsAdvancer(
@@ -449,6 +452,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         Liveness.SetHealth(Health.Node.Report);
         foreach (var to in Liveness.TakeDueHeartbeats())
             Cluster.Network.SendRaft(this, to, []);
+        Links?.Tick();
         if (!Ticks.Advance(Now))
             return;
         foreach (var peer in _router.Values.Where(p => p.Ticks!.IsDue()))
@@ -728,6 +732,13 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         });
     }
 
+    public void OnLinkBatch(ulong from, StoreRaftBatch batch) =>
+        _mailbox.Post(() =>
+        {
+            if (_isServing)
+                OnRaftBatch(from, batch.Heartbeat, Links!.Unpack(from, batch));
+        });
+
     public void MakeSnapshot(SimPeer peer, Raft.SnapshotRequest request) =>
         _source.Post(() => _offers.Make(peer.RegionId, request.To, request.MinIndex, peer, Now));
 
@@ -737,6 +748,12 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         {
             if (!_isServing || _offers.Serve(request, Now) is not { } response)
                 return;
+            if (Links is not null)
+            {
+                Links.Send(receiver, response);
+                return;
+            }
+
             Cluster.Network.Send(this, receiver.Store.Id, to =>
             {
                 if (to.Incarnation == incarnation)
@@ -749,12 +766,12 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     // ---- clients
 
     /// <summary>Handles a request that names its region, as the gateway does.</summary>
-    public void Handle(IRegionRequest message, Func<TimeSpan, RequestScope> scope) =>
+    public void Handle(IRegionRequest message, Func<TimeSpan, RequestScope> scope, double timeouts = 4) =>
         _gateway.Post(() =>
         {
             if (!_isServing)
                 return;
-            var (request, refusal) = _factory.Create(message, Now + Cluster.Timeout * 4, scope(DepartsIn));
+            var (request, refusal) = _factory.Create(message, Now + Cluster.Timeout * timeouts, scope(DepartsIn));
             World.Check(request is not null, () => $"the gateway refuses {message}: {refusal}");
             Submit(message.Context.RegionId, request!);
         });

@@ -144,6 +144,8 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
     private void BuildPut(Operation operation)
     {
         var value = NewValue(operation);
+        if (cluster.Profile.HasLinks)
+            value = value.PadRight(_world.Pick([0, 0, 3000, 12_000, 40_000]));
         Begin(operation, operation.Key, RegisterAction.Write, value);
         operation.Request = new RawPutRequest
         {
@@ -415,10 +417,11 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
         cluster.Checker.Check(found.Keys.All(k => operation.Items.Exists(i => i.Key == k)), () =>
             $"{operation.Name} found keys outside of its range: {scan}"
         );
-        var last = scan.Kvs.Count == request.Limit ? cluster.Keys.IndexOf(scan.Kvs[^1].Key) : -1;
+        var isCutShort = scan.Kvs.Count == request.Limit || !scan.ResumeKey.IsEmpty;
+        var last = isCutShort ? cluster.Keys.IndexOf(scan.Kvs[^1].Key) : -1;
         foreach (var item in operation.Items)
         {
-            // If the scan reached its limit, the response says nothing about the keys after its last one.
+            // If the scan reached a limit, the response says nothing about the keys after its last one.
             if (last >= 0 && (request.Reverse ? item.Key < last : item.Key > last))
                 item.IsVoid = true;
             else

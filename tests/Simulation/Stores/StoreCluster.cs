@@ -38,6 +38,15 @@ internal sealed class StoreCluster
             PreVote = !world.Chance(0.1) || profile.HasSlowDisks,
             MaxDeferredBytes = world.Pick([0L, 400, 1 << 20, 1 << 20]),
         };
+        // With tiny windows in Raft, the links would never be the bottleneck.
+        if (profile.HasLinks)
+            Raft = Raft with
+            {
+                MaxApplyingBytes = 1 << 20,
+                MaxInflightMessages = 256,
+                MaxInflightBytes = 1 << 20,
+                MaxPendingBytes = 2 << 20,
+            };
         var tick = Raft.TickInterval;
         Settings = new StoreSettings(tick, Timeout, Timeout * 2, Timeout, Timeout / 10, Timeout)
         {
@@ -50,7 +59,7 @@ internal sealed class StoreCluster
         };
         ApplyBatchBytes = Settings.ApplyBatchBytes;
         Snapshots = new SnapshotSettings(world.Pick([1, 4]), Timeout * world.Pick([0.5, 2, 6]));
-        ChunkBytes = world.Pick([60, 200, 1 << 20]);
+        ChunkBytes = profile.HasLinks ? (256 << 10) / SimLinks.Scale : world.Pick([60, 200, 1 << 20]);
         Mode =
             profile.HasFeeds || profile.Isolation is not null
                 ? APIVersion.V2
@@ -89,6 +98,17 @@ internal sealed class StoreCluster
             Split = profile.SplitBytes == 0 ? new SplitSettings() : new SplitSettings { Bytes = profile.SplitBytes },
             MergeTimeoutTicks = profile.MergeWeight > 0 ? world.Pick([3, 30, 30]) : 30,
         };
+        if (profile.HasLinks)
+        {
+            PeerConfig = PeerConfig with
+            {
+                MaxPendingRequests = 1000,
+                MaxPendingBytes = Raft.MaxPendingBytes,
+                MaxProposalBytes = ChunkBytes,
+                CatchUpLogLimitBytes = 64 << 20,
+            };
+        }
+
         for (var id = 1ul; id <= (ulong)stores; id++)
         {
             Resources[id] = new SharedPeerResources(new WriteTimestampCache(100));

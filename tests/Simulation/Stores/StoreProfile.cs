@@ -64,6 +64,9 @@ internal sealed record StoreProfile
     /// <summary>Whether the stores are in <see cref="SimSites"/>, along which the network is partitioned.</summary>
     public bool HasSites { get; init; }
 
+    /// <summary>Whether the stores use <see cref="SimLinks"/>, and the run has a <see cref="NarrowLinkRun"/>.</summary>
+    public bool HasLinks { get; init; }
+
     public static readonly IReadOnlyList<StoreProfile> All =
     [
         new() { Name = "stores" },
@@ -143,6 +146,19 @@ internal sealed record StoreProfile
             BacklogBytes = 200,
             TransactionPairs = 1,
             GetShare = 0.2,
+        },
+        new()
+        {
+            Name = "stores-links",
+            NeedsName = true,
+            HasLinks = true,
+            Drop = 0.003,
+            Duplicate = 0.003,
+            Straggle = 0.003,
+            GetShare = 0.2,
+            SplitWeight = 6,
+            PointWeight = 2,
+            FaultInterval = 1.5,
         },
         new()
         {

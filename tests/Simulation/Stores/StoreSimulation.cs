@@ -21,6 +21,7 @@ internal sealed class StoreSimulation
     private readonly StoreProfile _profile;
     private readonly StoreCluster _cluster;
     private readonly StoreNemesis _nemesis;
+    private readonly NarrowLinkRun? _links;
 
     private StoreSimulation(int seed, StoreProfile profile, int steps, TextWriter? trace)
     {
@@ -29,6 +30,7 @@ internal sealed class StoreSimulation
         _profile = profile;
         _cluster = new StoreCluster(_world, _profile);
         _nemesis = new StoreNemesis(_cluster);
+        _links = profile.HasLinks ? new NarrowLinkRun(_cluster, _nemesis) : null;
     }
 
     public static SimResult Run(int seed, string? profile = null, int steps = DefaultSteps, TextWriter? trace = null) =>
@@ -64,6 +66,7 @@ internal sealed class StoreSimulation
             simulation.MakeTrouble();
             simulation.Recover();
             simulation.Conclude();
+            simulation.SaturateLinks();
         });
         simulation._cluster.Hits.CountInto(simulation._world.Coverage);
         return new SimResult(
@@ -86,6 +89,7 @@ internal sealed class StoreSimulation
     private void MakeTrouble()
     {
         _nemesis.Start();
+        _links?.Start();
         while (_world.Steps < _steps || _nemesis.Faults < MinFaults)
             Step();
     }
@@ -175,6 +179,17 @@ internal sealed class StoreSimulation
             () => _cluster.Leaders().All(l => l.Shell.Peer!.Raft.HasLease(l.Store.Now)),
             timeouts: 25
         );
+    }
+
+    private void SaturateLinks()
+    {
+        if (_links is null)
+            return;
+        RunUntilIdle("every region is idle before the burst");
+        _links.StartBurst();
+        RunUntil("every write of the burst is answered", () => _links.IsDone, timeouts: 25);
+        RunUntil("all replicas agree after the burst", AllAgree);
+        _links.Check();
     }
 
     private void Conclude()

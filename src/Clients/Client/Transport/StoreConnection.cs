@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Threading.Channels;
 using Google.Protobuf;
 using Grpc.Core;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Routing;
 using TiKvActors.Protocol.Tikvpb;
@@ -24,6 +25,8 @@ internal sealed class StoreConnection : IAsyncDisposable
     /// A pipelined connection doesn't split fewer requests than this: another batch would cost more than it saves.
     /// </summary>
     private const int MinPipelinedBatch = 16;
+
+    private static readonly TimeSpan _maxTransitTime = TimeSpan.FromSeconds(2);
 
     private readonly GrpcConnector _connector;
     private readonly string _address;
@@ -48,6 +51,10 @@ internal sealed class StoreConnection : IAsyncDisposable
     private TaskCompletionSource? _gathered;
     private int _calls;
     private int _isWatched;
+
+    // How long a batch takes to reach the store, judging by a slow write, and when that write ended.
+    private TimeSpan _transitTime;
+    private long _transitMeasuredAt;
 
     /// <param name="isPipelined">
     /// Whether to send several smaller batches, so that the store works on one while the client fills the next. This
@@ -188,8 +195,9 @@ internal sealed class StoreConnection : IAsyncDisposable
                     var batch = TakeBatch();
                     if (batch.RequestIds.Count == 0)
                         continue;
+                    var startedAt = Time.GetTimestamp();
                     await call.RequestStream.WriteAsync(batch).ConfigureAwait(false);
-                    MarkWritten(batch);
+                    MarkWritten(batch, startedAt);
                 }
             }
             catch (Exception e) when (GrpcConnection.IsEndOfStream(e))
@@ -235,6 +243,8 @@ internal sealed class StoreConnection : IAsyncDisposable
     {
         var batch = new BatchCommandsRequest();
         var bytes = 0L;
+        if (Time.GetElapsedTime(_transitMeasuredAt) > _transitTime)
+            _transitTime = TimeSpan.Zero;
         while (
             batch.RequestIds.Count < _options.MaxBatchRequests
             && bytes < _options.MaxBatchBytes
@@ -242,7 +252,8 @@ internal sealed class StoreConnection : IAsyncDisposable
         )
         {
             Interlocked.Decrement(ref _queued);
-            if (next.Attempt.IsNearlyOver)
+            var timeAtStore = next.Attempt.TimeLeft - _transitTime;
+            if (next.Attempt.IsNearlyOver || timeAtStore <= TimeSpan.Zero)
             {
                 next.Fail(
                     new NodeUnreachableException(_address, "the request has waited too long to be sent", isBusy: true)
@@ -251,6 +262,9 @@ internal sealed class StoreConnection : IAsyncDisposable
             }
             if (!next.Delivery.TryMarkSent())
                 continue;
+            // The store refuses a write that it can't finish in this time, so that its outcome is known.
+            if (timeAtStore < next.Attempt.Timeout && next.Request.Context is { } context)
+                context.MaxExecutionDurationMs = (ulong)Math.Ceiling(timeAtStore.TotalMilliseconds);
             bytes += next.Bytes;
             next.Id = ++_lastId;
             _unanswered.TryAdd(next.Id, next);
@@ -263,9 +277,17 @@ internal sealed class StoreConnection : IAsyncDisposable
         return batch;
     }
 
-    private void MarkWritten(BatchCommandsRequest batch)
+    private void MarkWritten(BatchCommandsRequest batch, long startedAt)
     {
         var now = Time.GetTimestamp();
+        // The socket's buffers hold further batches.
+        var transitTime = Durations.Min(3 * Time.GetElapsedTime(startedAt, now), _maxTransitTime);
+        if (transitTime >= _transitTime / 2)
+        {
+            _transitTime = transitTime;
+            _transitMeasuredAt = now;
+        }
+
         foreach (var id in batch.RequestIds)
         {
             if (_unanswered.TryGetValue(id, out var request))

@@ -398,11 +398,11 @@ internal sealed class PeerDriver
                 break;
             case PeerMessage.MergedAway:
                 _context.FailPoints.Hit(MergeFailPoints.MergedAway);
-                _peer.Receive(message);
+                _peer.Receive(message, _context.Now);
                 break;
             default:
                 var isKnown =
-                    _peer.Receive(message)
+                    _peer.Receive(message, _context.Now)
                     || _files.Receive(message)
                     || _uploads.Receive(message)
                     || _snapshots.Receive(message)

@@ -1,0 +1,52 @@
+using TiKvActors.Raft;
+using TiKvActors.Regions.Links;
+
+namespace TiKvActors.Regions.Peers;
+
+/// <summary>A leader's view of the links to the stores of its followers.</summary>
+/// <param name="links">The store's links, by the id of the other store.</param>
+internal sealed class FollowerLinks(Replica replica, RaftNode raft, IReadOnlyDictionary<ulong, LinkFlowControl> links)
+    : IFollowerLinks
+{
+    public bool IsAnySaturated => replica.Region.Peers.Any(peer => BacklogOf(peer) is { IsSaturated: true });
+
+    public long InflightLimit(ulong followerId) => BacklogOf(followerId)?.InflightLimit ?? long.MaxValue;
+
+    public bool AdmitsCatchUp(ulong followerId) => BacklogOf(followerId)?.AdmitsCatchUp ?? true;
+
+    /// <summary>Reserves room for a write in all links, if those to a majority have it.</summary>
+    /// <inheritdoc cref="LinkBacklog.Admits"/>
+    public bool TryReserve(long bytes, long pendingBytes, TimeSpan timeLeft)
+    {
+        var peers = replica.Region.Peers;
+        var allAdmit = true;
+        for (var i = 0; i < peers.Count; i++)
+        {
+            if (BacklogOf(peers[i]) is not { } backlog || backlog.Admits(bytes, pendingBytes, timeLeft))
+                continue;
+            backlog.AddWaiter(replica.Region.Id);
+            allAdmit = false;
+        }
+
+        if (!allAdmit && !MajorityAdmits(bytes, pendingBytes, timeLeft))
+            return false;
+        for (var i = 0; i < peers.Count; i++)
+            BacklogOf(peers[i])?.Reserve(bytes);
+        return true;
+    }
+
+    /// <summary>Reserves room for the entries that are being read for a follower, at the log's average size.</summary>
+    public void Reserve(LogReadRequest read, long logBytes)
+    {
+        var share = (read.LastIndex - read.FirstIndex + 1.0) / Math.Max(1, raft.LastIndex - raft.TruncatedIndex);
+        BacklogOf(read.For)?.Reserve(Math.Min(read.MaxBytes, (long)(share * logBytes)));
+    }
+
+    private bool MajorityAdmits(long bytes, long pendingBytes, TimeSpan timeLeft) =>
+        !raft.IsLeader || raft.CanCommitWith(id => BacklogOf(id)?.Admits(bytes, pendingBytes, timeLeft) ?? true);
+
+    private LinkBacklog? BacklogOf(ulong peerId) =>
+        RegionTransitions.FindPeer(replica.Region, peerId) is { } peer ? BacklogOf(peer) : null;
+
+    private LinkBacklog? BacklogOf(MetaPeer peer) => links.GetValueOrDefault(peer.StoreId)?.Backlog;
+}
