@@ -89,6 +89,9 @@ internal sealed class DiskMonitor(string directory, DiskSettings settings, Store
         Timers.StartPeriodicTimer("poll", new Poll(), settings.CheckInterval);
     }
 
+    /// <summary>If the engines close because the disk has filled suddenly, reports must name that cause.</summary>
+    protected override void PostStop() => MeasureFreeSpace();
+
     protected override void OnReceive(object message)
     {
         if (message is Poll)
@@ -97,6 +100,9 @@ internal sealed class DiskMonitor(string directory, DiskSettings settings, Store
             MeasureFreeSpace();
         else
             Unhandled(message);
+
+        if (state.Available < NearReserveBytes)
+            Timers.StartSingleTimer("free", new PollFreeSpace(), settings.CheckInterval / PollsNearReserve);
     }
 
     private void CountSstFiles()
@@ -134,8 +140,6 @@ internal sealed class DiskMonitor(string directory, DiskSettings settings, Store
             return;
         }
 
-        if (state.Available < NearReserveBytes)
-            Timers.StartSingleTimer("free", new PollFreeSpace(), settings.CheckInterval / PollsNearReserve);
         var wasFull = state.Full is not null;
         var isFull = state.Space.IsFull;
         state.Full = isFull

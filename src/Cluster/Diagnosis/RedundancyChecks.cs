@@ -47,8 +47,10 @@ internal static class RedundancyChecks
             );
         }
 
-        // A node whose disk hangs closes its engines, but has not lost its directory.
-        var explained = outage.Silent.Concat(report.Nodes.Where(n => n.Slowdown is not null)).ToList();
+        // A node whose disk hangs or is full closes its engines, but has not lost its directory.
+        var explained = outage
+            .Silent.Concat(report.Nodes.Where(n => n.Slowdown is not null || ResourceChecks.HasFullDisk(n)))
+            .ToList();
         foreach (var member in outage.MissingMembers.Where(m => explained.All(n => n.Address != m.Address)))
         {
             yield return Warning(
