@@ -10,7 +10,6 @@ using TiKvActors.Regions;
 using TiKvActors.Regions.Health;
 using TiKvActors.Regions.Links;
 using TiKvActors.Regions.Peers.Shell;
-using TiKvActors.Regions.Stores;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Stores;
 

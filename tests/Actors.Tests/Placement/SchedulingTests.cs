@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using Akka.Actor;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Protocol;

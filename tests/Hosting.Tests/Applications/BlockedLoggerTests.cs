@@ -1,5 +1,4 @@
 using Microsoft.Extensions.Logging;
-using TiKvActors.Client;
 
 namespace TiKvActors.Hosting.Tests.Applications;
 
