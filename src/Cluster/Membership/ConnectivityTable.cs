@@ -91,6 +91,10 @@ internal sealed class ConnectivityTable(SystemAddress self, int lostRounds)
         return probe.Heard;
     }
 
+    /// <summary>Returns whether this node or a PD node was slow according to its last probe.</summary>
+    public bool WasSlow(SystemAddress member) =>
+        (member.Equals(self) ? _own : _links.GetValueOrDefault(member)?.Report) is { IsSlow: true };
+
     public bool IsLost(SystemAddress member) => RoundsSinceAlive(member) > lostRounds;
 
     /// <summary>Returns a PD node that reaches a member that is silent here, but alive; otherwise null.</summary>

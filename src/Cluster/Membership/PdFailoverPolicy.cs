@@ -39,14 +39,15 @@ internal sealed class PdFailoverPolicy(SystemAddress self, ConnectivityTable tab
     {
         if (pdNodes.Count < MinPdNodes || !pdNodes.Contains(self))
             return false;
+
+        // A node that is already degraded gets half the time. Otherwise short outages could stop PD again and again.
+        Func<SystemAddress, bool> isLost = table.WasSlow(pdNode) ? table.Suspects.Contains : table.IsLost;
         if (pdNode.Equals(self))
-            return pdNodes.Except([self]).All(table.IsLost);
+            return pdNodes.Except([self]).All(isLost);
 
         // This node may have been the one that was cut off, so the other PD nodes must agree.
         var witnesses = table.Reports.Where(report => report.Silent.Contains(pdNode)).Select(report => report.From);
-        return table.IsLost(pdNode)
-            && table.Suspects.All(pdNode.Equals)
-            && pdNodes.Except(witnesses).All(pdNode.Equals);
+        return isLost(pdNode) && table.Suspects.All(pdNode.Equals) && pdNodes.Except(witnesses).All(pdNode.Equals);
     }
 
     /// <summary>

@@ -84,6 +84,18 @@ public sealed class ConnectivitySimulationTests
     }
 
     [Fact]
+    public void PDs_node_is_downed_for_a_short_outage_if_it_is_already_slow()
+    {
+        var network = new Network();
+        network.Run(rounds: 3, slow: 0);
+
+        network.Cuts.UnionWith(_nodes.Select(to => (0, to)));
+        network.Run(LostRounds - 1, slow: 0);
+
+        Assert.Equal(_pdNodes, network.Downing.Order());
+    }
+
+    [Fact]
     public void Node_whose_connections_resume_in_turn_does_not_down_PDs_node()
     {
         var network = new Network();
