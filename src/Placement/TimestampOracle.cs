@@ -69,6 +69,9 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     /// <summary>The length of the lease that began at <see cref="_leaseStart"/>.</summary>
     private TimeSpan _lease;
 
+    /// <summary>Whether the last write would have needed more than the configured lease.</summary>
+    private bool _wasSlow;
+
     /// <summary>
     /// How far the time returned by <see cref="TimeAt"/> is ahead of the monotonic clock, in milliseconds. Never
     /// decreases.
@@ -153,8 +156,11 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
         _windowEnd = end;
         _leaseStart = sent;
         _lease = NextLease;
-        var latency = now - sent.Monotonic;
-        var wanted = Math.Max(latency.Ticks * WritesPerLease, (_lease * LeaseDecay).Ticks);
+
+        // One slow write may be an outage of this node, whose successor would then have to wait for a long lease.
+        var needed = (now - sent.Monotonic) * WritesPerLease;
+        var wanted = Math.Max(_wasSlow ? needed.Ticks : 0, (_lease * LeaseDecay).Ticks);
+        _wasSlow = needed > config.Lease;
         NextLease = TimeSpan.FromTicks(Math.Clamp(wanted, config.Lease.Ticks, config.Lease.Ticks * MaxLeaseFactor));
     }
 

@@ -100,17 +100,18 @@ public sealed class TimestampOracleTests
     }
 
     [Fact]
-    public void Lease_grows_with_the_latency_of_the_journal_and_shrinks_gradually()
+    public void Lease_grows_from_the_second_slow_write_and_shrinks_gradually()
     {
         Serve();
-        double[] latencies = [0.5, 1, 5, 0, 0, 0, 0];
-        Assert.Equal([2, 3, 6, 4.5, 3.375, 2.53125, 2], latencies.Select(Renew).ToList());
+        double[] latencies = [5, 0.5, 1, 1, 5, 0, 0, 0, 0];
+        Assert.Equal([2, 2, 2, 3, 6, 4.5, 3.375, 2.53125, 2], latencies.Select(Renew).ToList());
     }
 
     [Fact]
     public void Long_lease_ends_no_later_than_a_shorter_one_that_may_be_in_the_journal()
     {
         Serve();
+        Renew(latency: 2);
         Assert.Equal(6, Renew(latency: 2));
         Assert.Equal(4.5, Renew(latency: 0));
         Pass(1);
