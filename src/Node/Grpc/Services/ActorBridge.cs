@@ -5,6 +5,7 @@ using TiKvActors.Actors.Nodes;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Node.Grpc.Services;
 
@@ -67,11 +68,11 @@ internal sealed class ActorBridge(Func<ActorSystem> system)
         request.Header ??= new RequestHeader();
         var connectivity = Connectivity.Get(System);
         var rerouted = connectivity.PdRouteChanged;
-        var asking = AskAsync<T>(Local("pd"), request, time);
+        var asking = SendToPdAsync<T>(request, time);
         while (IsRepeatable(request) && await Task.WhenAny(asking, rerouted).ConfigureAwait(false) == rerouted)
         {
             rerouted = connectivity.PdRouteChanged;
-            asking = Task.WhenAny(asking, AskAsync<T>(Local("pd"), request, time)).Unwrap();
+            asking = Task.WhenAny(asking, SendToPdAsync<T>(request, time)).Unwrap();
         }
 
         var response = await asking.ConfigureAwait(false);
@@ -109,6 +110,12 @@ internal sealed class ActorBridge(Func<ActorSystem> system)
                 or QueryRegionRequest
                 or ScanRegionsRequest
                 or BatchScanRegionsRequest;
+
+    /// <exception cref="RpcException">UNAVAILABLE: the node's proxy for PD has stopped with its membership.</exception>
+    private Task<T> SendToPdAsync<T>(IPdRequest request, CallDeadline time) =>
+        AkkaCluster.Get(System).IsTerminated
+            ? throw RpcErrors.Unavailable("this node has left the cluster, and cannot reach PD until it has rejoined")
+            : AskAsync<T>(Local("pd"), request, time);
 
     private IActorRef OfStore(IActorRef? actor)
     {
