@@ -73,6 +73,7 @@ internal sealed class ConnectivityMonitor : UntypedActor, IWithTimers
         switch (message)
         {
             case NextRound:
+                RemoveDownedSuspects();
                 Probe();
                 CheckPdNode();
                 RefreshLeadership();
@@ -102,6 +103,18 @@ internal sealed class ConnectivityMonitor : UntypedActor, IWithTimers
                 Unhandled(message);
                 break;
         }
+    }
+
+    /// <summary>
+    /// A node may down itself just before an outage ends. Its delayed heartbeats would then keep it from being removed.
+    /// </summary>
+    private void RemoveDownedSuspects()
+    {
+        var downed = _cluster
+            .State.Members.Except(_cluster.State.Unreachable)
+            .Where(m => m.Status == MemberStatus.Down);
+        foreach (var member in downed.Select(IdOf).Intersect(_table.Suspects))
+            _membership.Remove(member);
     }
 
     private void Probe()
