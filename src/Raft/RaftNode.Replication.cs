@@ -6,7 +6,7 @@ namespace TiKvActors.Raft;
 // What is in the log: proposals, their replication and commit, snapshots, and changes of the membership.
 internal sealed partial class RaftNode
 {
-    /// <summary>A probe may be rejected, and is repeated while it waits in a link. So a larger one is sent empty.</summary>
+    /// <summary>A probe may be rejected, or repeated while it waits in a link, so a larger one is empty.</summary>
     private const int MaxProbeBytes = 4 << 10;
 
     /// <summary>Marks a snapshot from a peer that does not lead.</summary>

@@ -82,7 +82,7 @@ internal sealed class LinkBacklog(LinkLimits limits)
         }
     }
 
-    /// <summary>Counts bytes that are about to be queued, until they are, or until the reservation has decayed.</summary>
+    /// <summary>Counts bytes that are about to be queued, until they are, or until the count has decayed.</summary>
     public void Reserve(long bytes) => Interlocked.Add(ref _reserved, bytes);
 
     // The link calls the following methods, under its lock.

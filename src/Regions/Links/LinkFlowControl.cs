@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Links;
 /// Decides what a store sends to one other store, and when: see docs/internals/links.md. Messages may be lost, and are
 /// never resent. Deterministic and thread-safe, except that only one thread may take and stamp batches.
 /// </summary>
-/// <param name="incarnation">A random number up to <see cref="long.MaxValue"/>, new for each start of the store.</param>
+/// <param name="incarnation">A random number up to <see cref="long.MaxValue"/>, new for each link.</param>
 /// <param name="wake">Schedules calls of <see cref="TakeBatch"/> until it returns null. Called under a lock.</param>
 internal sealed class LinkFlowControl(LinkLimits limits, ulong incarnation, System.Action wake)
 {
@@ -26,8 +26,13 @@ internal sealed class LinkFlowControl(LinkLimits limits, ulong incarnation, Syst
     private BatchRaftMessage? _ready;
     private int _readyBytes;
 
-    private TimeSpan _emptyAt;
+    // The last position that a batch has carried, and when.
+    private uint _reported;
+    private TimeSpan _reportedAt;
+
+    /// <summary>The other store's position, until it is acknowledged; otherwise 0.</summary>
     private uint _received;
+    private TimeSpan _emptyAt;
     private bool _isBatchDue;
     private bool _isAcknowledgementDue;
     private bool _isAwake;
@@ -115,8 +120,21 @@ internal sealed class LinkFlowControl(LinkLimits limits, ulong incarnation, Syst
             // Two stores must not acknowledge each other's acknowledgements forever.
             var isAwaited = _queue.Count > 0 && (bytes > 0 || _isBatchDue);
             batch.WantsAcknowledgement = _window.Send(HeaderBytes + bytes, isAwaited, now);
-            batch.Position = _window.Position;
+            // Most batches of small writes need neither field.
+            var unreported = unchecked(_window.Position - _reported);
+            if (
+                batch.WantsAcknowledgement
+                || unreported >= limits.MinWindow / 8
+                || now - _reportedAt >= limits.TargetDelay
+            )
+            {
+                batch.Position = _window.Position;
+                _reported = _window.Position;
+                _reportedAt = now;
+            }
+
             batch.Acknowledged = _received;
+            _received = 0;
             _isBatchDue = false;
             _isAcknowledgementDue = false;
             Publish();
@@ -128,9 +146,11 @@ internal sealed class LinkFlowControl(LinkLimits limits, ulong incarnation, Syst
     {
         lock (_gate)
         {
-            _received = batch.Position;
+            if (batch.Position != 0)
+                _received = batch.Position;
             _isAcknowledgementDue |= batch.WantsAcknowledgement;
-            _window.Acknowledge(batch.Acknowledged, now);
+            if (batch.Acknowledged != 0)
+                _window.Acknowledge(batch.Acknowledged, now);
             Publish();
         }
     }

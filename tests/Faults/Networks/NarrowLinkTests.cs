@@ -29,7 +29,7 @@ public sealed class NarrowLinkTests(ITestOutputHelper print) : IAsyncLifetime
 
     public Task InitializeAsync() => Task.CompletedTask;
 
-    /// <summary>Starts a node in each of three sites. Node 0 leads both regions, so that they share its links.</summary>
+    /// <summary>Starts a node in each of three sites. Node 0 leads both regions, which thus share its links.</summary>
     private async Task StartAsync()
     {
         _cluster = new ServerCluster(3, print, _network)

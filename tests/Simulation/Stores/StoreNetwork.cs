@@ -68,7 +68,7 @@ internal sealed class StoreNetwork(StoreCluster cluster)
         Send(from, to, store => store.OnRaftBatch(id, heartbeat, batch));
     }
 
-    /// <summary>Sends a batch of a <see cref="SimLinks"/>. As on a connection, batches rarely leave their order.</summary>
+    /// <summary>Sends a batch of a <see cref="SimLinks"/>. As on a connection, batches mostly stay in order.</summary>
     public void SendBatch(SimStore from, ulong to, StoreRaftBatch batch)
     {
         batch.Heartbeat = from.Liveness.HeartbeatTo(to, from.Now);
