@@ -8,6 +8,9 @@ namespace TiKvActors.Regions.Peers;
 internal sealed class FollowerLinks(Replica replica, RaftNode raft, IReadOnlyDictionary<ulong, LinkFlowControl> links)
     : IFollowerLinks
 {
+    /// <summary>While true, the leader's links have no room for new writes.</summary>
+    public bool IsDraining { get; set; }
+
     public bool IsAnySaturated => replica.Region.Peers.Any(peer => BacklogOf(peer) is { IsSaturated: true });
 
     public long InflightLimit(ulong followerId) => BacklogOf(followerId)?.InflightLimit ?? long.MaxValue;
@@ -18,6 +21,8 @@ internal sealed class FollowerLinks(Replica replica, RaftNode raft, IReadOnlyDic
     /// <inheritdoc cref="LinkBacklog.Admits"/>
     public bool TryReserve(long bytes, long pendingBytes, TimeSpan timeLeft)
     {
+        if (IsDraining && raft.IsLeader)
+            return false;
         var peers = replica.Region.Peers;
         var allAdmit = true;
         for (var i = 0; i < peers.Count; i++)

@@ -27,9 +27,15 @@ internal sealed class LeadershipTransfer(
 
     private const int MaxBackoffDoublings = 5;
 
+    /// <summary>For how many election timeouts a leader that leaves a slow network holds writes back.</summary>
+    private const int MaxDrainTimeouts = 8;
+
     // The transfers that this peer has tried since its node became degraded, and the pause before the next one.
     private int _evictionAttempts;
     private int _backoffTicks;
+
+    /// <summary>The ticks for which writes are still held back.</summary>
+    private int _drainTicks;
 
     /// <summary>The term in which this peer was told to transfer its leadership.</summary>
     private ulong _handOverTerm;
@@ -47,7 +53,7 @@ internal sealed class LeadershipTransfer(
         || !HasSuccessor
         || (!raft.IsLeader && replica.Leader is not null && requests.Proposals.IsEmpty);
 
-    public bool NeedsTicks => !HasHandedOver || MustLeaveDegradedNode;
+    public bool NeedsTicks => !HasHandedOver || MustLeaveDegradedNode || _drainTicks > 0;
 
     /// <summary>
     /// True if this peer leads on a degraded node, and a healthier voter can take over. Otherwise a slow leader is
@@ -89,9 +95,13 @@ internal sealed class LeadershipTransfer(
         if (IsHandingOver)
             ContinueHandOver();
         else if (liveness.Health == HealthLevel.Healthy)
-            _evictionAttempts = _backoffTicks = 0;
+            _evictionAttempts = _backoffTicks = _drainTicks = 0;
         else if (!raft.IsTransferring && MustLeaveDegradedNode)
             LeaveDegradedNode();
+
+        var hasLeft = raft.LeaderId != 0 && !raft.IsLeader;
+        _drainTicks = hasLeft ? 0 : Math.Max(0, _drainTicks - 1);
+        requests.Links.IsDraining = _drainTicks > 0;
     }
 
     private void ContinueHandOver()
@@ -108,7 +118,10 @@ internal sealed class LeadershipTransfer(
     /// <summary>A transfer blocks the region's writes, so the pauses between failed attempts grow.</summary>
     private void LeaveDegradedNode()
     {
-        if (_backoffTicks > 0)
+        // New writes would keep the links so full that no successor could catch up before a transfer times out.
+        if (_evictionAttempts == 0 && liveness.DegradedBy == HealthCause.Network)
+            _drainTicks = MaxDrainTimeouts * replica.Config.Raft.ElectionTimeoutTicks;
+        if (_backoffTicks > 0 && _drainTicks == 0)
         {
             _backoffTicks--;
             return;

@@ -108,6 +108,27 @@ public sealed class DegradedNodeTests
     }
 
     [Fact]
+    public void Leader_that_leaves_a_slow_network_adds_no_write_to_its_links_for_a_limited_time()
+    {
+        _cluster.IsLost = message => message.Message?.MsgType == MessageType.MsgTimeoutNow;
+        Degrade(_leader, HealthCause.Network);
+        Assert.Equal(0, CountWrites(ticks: 60));
+        Assert.NotEqual(0, CountWrites(ticks: 60));
+
+        int CountWrites(int ticks)
+        {
+            var puts = Enumerable.Range(0, ticks).Select(_ => TestWrite.Put(_leader, "a", "1")).ToList();
+            foreach (var put in puts)
+            {
+                _cluster.Submit(_leader, put);
+                _cluster.Tick();
+            }
+
+            return puts.Count(put => put.Outcome is { IsSettled: true, Error: null });
+        }
+    }
+
+    [Fact]
     public void Degraded_follower_has_caught_up_but_no_other_node_is_safe_to_stop()
     {
         Degrade(_followers[0], HealthCause.DiskWrites);
