@@ -10,7 +10,7 @@ internal sealed class CellResult(Cell cell)
 
     public string Name => cell.Name;
 
-    /// <summary>The time until each kind of request was served again; null if it wasn't while the fault lasted.</summary>
+    /// <summary>The time until each kind of request was served again during the fault; null if never.</summary>
     public Dictionary<RequestKind, double?> RecoverySeconds { get; } = [];
 
     public int Elections { get; set; }

@@ -1,6 +1,6 @@
 namespace TiKvActors.Benchmarks.Failover;
 
-/// <summary>Records when requests of one kind began and succeeded, and finds the end of an outage. Thread-safe.</summary>
+/// <summary>Records the times of one kind of request, and finds the end of an outage. Thread-safe.</summary>
 /// <param name="deadline">A request that has not succeeded within this time is a miss.</param>
 internal sealed class RequestLog(TimeSpan deadline)
 {
