@@ -199,7 +199,7 @@ internal sealed class StoreTransport(
     {
         var roundTrip = store.Liveness.Receive(from, heartbeat, now);
         if (roundTrip is not null && _addresses.TryGetValue(from, out var address))
-            health.Receive(address, heartbeat.Health, roundTrip.Value, now);
+            health.Receive(address, heartbeat.Vitals?.Health, roundTrip.Value, now);
     }
 
     /// <summary>Returns the Raft messages of an accepted batch. Delivers a message to an actor itself.</summary>

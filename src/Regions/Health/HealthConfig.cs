@@ -17,8 +17,8 @@ internal sealed record HealthConfig(TimeSpan ElectionTimeout)
     /// <summary>Shorter delays never count.</summary>
     public TimeSpan MinDelay => ElectionTimeout * 0.15;
 
-    /// <summary>Shorter delays are not reported, because they can't change another node's verdict.</summary>
-    public TimeSpan MinReportedDelay => MinDelay / PeerFactor;
+    /// <summary>A disk with this delay is probed continuously, because it affects other nodes' verdicts.</summary>
+    public TimeSpan SuspectDelay => MinDelay / PeerFactor;
 
     /// <summary>An engine's write may be large, so it counts only after this time, unlike a probe.</summary>
     public TimeSpan MinStall => ElectionTimeout * 0.5;

@@ -32,7 +32,7 @@ internal sealed class NodeHealth(HealthConfig config)
     /// <summary>For how long the samples have been good. The time in which none are taken does not count.</summary>
     private TimeSpan? _healthyFor;
     private volatile Slowdown? _slowdown;
-    private volatile HealthReport? _report;
+    private volatile HealthReport _report = new();
 
     public HealthConfig Config => config;
 
@@ -50,10 +50,11 @@ internal sealed class NodeHealth(HealthConfig config)
     /// <summary>The verdict on TiKV's scale from 1 to 100. PD and clients avoid a store from 80 on.</summary>
     public int SlowScore => Verdict is null ? 1 : 100;
 
-    /// <summary>The report for the node's heartbeats; null if there is nothing to report.</summary>
-    public HealthReport? Report => _report;
+    /// <summary>The report for the node's heartbeats.</summary>
+    public HealthReport Report => _report;
 
     /// <summary>Records a heartbeat of another node's store or meta group member.</summary>
+    /// <param name="report">Null if the heartbeat has none, so that the last one still holds.</param>
     /// <param name="roundTrip">The round trip that the heartbeat has completed.</param>
     public void Receive(string node, HealthReport? report, TimeSpan roundTrip, TimeSpan now)
     {
@@ -214,7 +215,7 @@ internal sealed class NodeHealth(HealthConfig config)
             IsDegraded = isDegraded,
         };
 
-    private HealthReport? BuildReport()
+    private HealthReport BuildReport()
     {
         var report = new HealthReport { DelayMillis = { _causes.Select(PeakMillis) } };
         if (Verdict is { } verdict)
@@ -223,8 +224,7 @@ internal sealed class NodeHealth(HealthConfig config)
             report.Cause = verdict.Cause;
         }
 
-        var hasDelays = report.DelayMillis.Max() >= config.MinReportedDelay.TotalMilliseconds;
-        return Verdict is not null || hasDelays ? report : null;
+        return report;
     }
 
     private uint PeakMillis(HealthCause cause) => (uint)(TrackerOf(cause)?.Peak.TotalMilliseconds ?? 0);
@@ -232,7 +232,7 @@ internal sealed class NodeHealth(HealthConfig config)
     /// <summary>While one disk is suspect, all nodes probe theirs. Otherwise an idle node would seem fast.</summary>
     private bool IsAnyDiskSuspect(HealthSample sample) =>
         Max(sample.Writes.Stall, sample.Reads.Stall) >= config.MinDelay / 2
-        || Max(_writes.Peak, _reads.Peak) >= config.MinReportedDelay
+        || Max(_writes.Peak, _reads.Peak) >= config.SuspectDelay
         || _others.Values.Any(other => _diskCauses.Max(other.DelayOf) >= config.MinDelay);
 
     private sealed class OtherNode(HealthConfig config)
@@ -257,7 +257,7 @@ internal sealed class NodeHealth(HealthConfig config)
 
         public void Receive(HealthReport? report, TimeSpan roundTrip, TimeSpan now)
         {
-            _report = report;
+            _report = report ?? _report;
             HeardAt = now;
             _baseRoundTrip = Min(_baseRoundTrip, roundTrip);
             _linkDelay = Max(_linkDelay, roundTrip - _baseRoundTrip);

@@ -29,9 +29,9 @@ internal sealed class StoreLiveness(
     // The regions whose peers have yet to learn of a change.
     private readonly SortedSet<ulong> _followersToTell = [];
     private readonly SortedSet<ulong> _leadersToTell = [];
-    private volatile HealthReport? _health;
+    private volatile HealthReport _health = new();
 
-    public HealthLevel Health => _health?.Level ?? HealthLevel.Healthy;
+    public HealthLevel Health => _health.Level;
 
     /// <summary>Why this store's node is degraded; null if it isn't.</summary>
     public HealthCause? DegradedBy => _health is { Level: not HealthLevel.Healthy } health ? health.Cause : null;
@@ -62,11 +62,24 @@ internal sealed class StoreLiveness(
             store.TicksSinceSent = 0;
             store.AwaitsResponse = false;
             var heartbeat = store.Pair.MakeHeartbeat(now, WallTicks);
-            heartbeat.Health = _health;
+            heartbeat.Vitals = TakeVitals(store);
             store.Audit.AddTo(heartbeat);
-            (heartbeat.FreeBytes, heartbeat.ReserveBytes) = Space();
             return heartbeat;
         }
+    }
+
+    private StoreVitals? TakeVitals(OtherStore store)
+    {
+        var space = Space();
+        if (space == store.ReportedSpace)
+            return null;
+        store.ReportedSpace = space;
+        return new StoreVitals
+        {
+            Health = _health,
+            FreeBytes = space.FreeBytes,
+            ReserveBytes = space.ReserveBytes,
+        };
     }
 
     /// <summary>Handles the heartbeat of a batch. Call it before the batch's messages are delivered.</summary>
@@ -83,7 +96,8 @@ internal sealed class StoreLiveness(
             store.AwaitsResponse |= wasSilent;
             Release(store.Audit.Receive(heartbeat));
             FollowEpochs(storeId, store);
-            FollowHealth(store, heartbeat.Health?.Level ?? HealthLevel.Healthy);
+            if (heartbeat.Vitals?.Health is { } health)
+                FollowHealth(store, health.Level);
             if (heartbeat.EchoedIncarnation != incarnation)
                 return null;
             return TimeSpan.FromTicks(Math.Max(0, now.Ticks - heartbeat.EchoedSentAt - heartbeat.EchoDelay));
@@ -91,7 +105,7 @@ internal sealed class StoreLiveness(
     }
 
     /// <summary>Sets the report that heartbeats carry. A new verdict gives the leaders a tick.</summary>
-    public void SetHealth(HealthReport? health)
+    public void SetHealth(HealthReport health)
     {
         lock (_gate)
         {
@@ -121,6 +135,7 @@ internal sealed class StoreLiveness(
             foreach (var (storeId, store) in _stores)
             {
                 store.TicksSinceSent++;
+                store.ReportedSpace = null;
                 if (IsHeartbeatDue(store))
                     due.Add(storeId);
             }
@@ -272,6 +287,9 @@ internal sealed class StoreLiveness(
         public ulong ReceivedEpoch { get; set; }
 
         public HealthLevel Health { get; set; }
+
+        /// <summary>The space in the last vitals for this store; null if it has got none in this tick.</summary>
+        public StoreSpace? ReportedSpace { get; set; }
 
         public bool WasLost { get; set; }
 

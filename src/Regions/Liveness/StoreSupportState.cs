@@ -73,8 +73,8 @@ internal sealed class StoreSupportState(RaftConfig config, ulong incarnation)
         _otherSentAt = heartbeat.SentAt;
         _otherWallSentAt = heartbeat.WallSentAt;
         _heardAt = now;
-        if (heartbeat.FreeBytes != _space.FreeBytes || heartbeat.ReserveBytes != _space.ReserveBytes)
-            _space = new StoreSpace(heartbeat.FreeBytes, heartbeat.ReserveBytes);
+        if (heartbeat.Vitals is { } vitals)
+            _space = new StoreSpace(vitals.FreeBytes, vitals.ReserveBytes);
         if (heartbeat.EchoedIncarnation == incarnation)
             ReceiveEcho(heartbeat);
         return true;

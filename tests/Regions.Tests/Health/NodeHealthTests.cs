@@ -186,11 +186,10 @@ public class NodeHealthTests
     }
 
     [Fact]
-    public void Nodes_probe_rarely_and_report_nothing_until_a_disk_is_suspect()
+    public void Nodes_probe_rarely_until_a_disk_is_suspect()
     {
         Run(10);
         Assert.Equal(2, B.Probes);
-        Assert.Null(B.Health.Report);
         A.Sample = Syncs(1);
         Run(2);
         Assert.InRange(B.Probes, 11, 12);

@@ -55,7 +55,7 @@ public sealed class DegradedNodeTests
         Assert.True(_leader.Peer.IsLeader);
         Assert.Equal(int.MaxValue, _leader.Peer.IdleTicks);
 
-        _cluster.Liveness[_followers[1].StoreId].SetHealth(null);
+        _cluster.Liveness[_followers[1].StoreId].SetHealth(new HealthReport());
         _cluster.Tick(3);
         Assert.Equal(_followers[1], _cluster.LeaderOf(1));
     }

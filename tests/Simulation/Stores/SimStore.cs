@@ -724,7 +724,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
                 return;
             var roundTrip = Liveness.Receive(from, heartbeat, Now);
             if (roundTrip is not null)
-                Health.Node.Receive($"{from}", heartbeat.Health, roundTrip.Value, Now);
+                Health.Node.Receive($"{from}", heartbeat.Vitals?.Health, roundTrip.Value, Now);
             if (heartbeat is { Released.Followers.Count: > 0 })
                 World.Coverage.Count("leases: followers released");
             foreach (var message in batch)
