@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Protocol;
 using TiKvActors.Storage;
