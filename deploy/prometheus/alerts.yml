@@ -38,6 +38,15 @@ groups:
           summary: "{{ $value }} replicas on {{ $labels.node }} know no leader."
           action: "Check that the node reaches the other stores, and that a majority of them runs."
 
+      - alert: TikvLinkFailed
+        expr: tikv_node_failed_links > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.node }} cannot reach {{ $value }} nodes that are running."
+          action: "`tkv ctl diagnose` names the links. Check the routes and firewalls between their ends."
+
       - alert: TikvStoreUnavailable
         expr: pd_cluster_status{type=~"store_disconnected_count|store_down_count"} > 0
         for: 2m

@@ -129,6 +129,7 @@ internal sealed class ConnectivityMonitor : UntypedActor, IWithTimers
             Context.ActorSelection(Self.Path.ToStringWithAddress(member.Address)).Tell(probe, Self);
         foreach (var member in probe.Silent)
             _group.NotifySilent(member.Address);
+        _connectivity.FailedLinks = [.. _table.FailedLinks.Select(member => member.Address)];
         _connectivity.Slow = [.. _table.Reports.Where(report => report.IsSlow).Select(report => report.From.Address)];
     }
 

@@ -3,6 +3,7 @@ using Akka.Cluster;
 using Akka.Event;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Network;
+using TiKvActors.Actors.Network;
 using TiKvActors.Regions;
 using AkkaCluster = Akka.Cluster.Cluster;
 
@@ -31,6 +32,9 @@ internal static class AkkaMetrics
             "tikv.log.dropped_messages",
             "Log messages and audit records that the node's process has dropped, because their output was blocked",
             () => LogQueue.Dropped.Value
+        );
+        metrics.Gauge("tikv.node.failed_links", "Members that the node can't reach, although a PD node can", () =>
+            Connectivity.Get(system).FailedLinks.Length
         );
         metrics.Gauge("akka.mailbox.messages", "Messages that wait in the mailboxes of the node's actors", () =>
             Mailboxes(root)

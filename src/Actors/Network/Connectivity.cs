@@ -15,6 +15,9 @@ internal sealed class Connectivity : IExtension
     /// <summary>The host:port of the PD nodes on which PD would be slow.</summary>
     public volatile string[] Slow = [];
 
+    /// <summary>The host:port of the members that this node can't reach, although a PD node can.</summary>
+    public volatile string[] FailedLinks = [];
+
     private TaskCompletionSource _pdRouteChanged = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>Completes when requests to PD may take another route. Earlier ones may never be answered.</summary>

@@ -76,6 +76,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
                 ),
             },
             Slowdown = tikv.Health.Slowdown,
+            FailedLinks = { Connectivity.Get(system).FailedLinks },
             Resources = Resources(),
             LogLevel = NameOf(system.EventStream.LogLevel),
             RoundTrips = { roundTrips.Read() },

@@ -9,6 +9,8 @@ internal static class AvailabilityChecks
 {
     public static IEnumerable<Finding> Run(ClusterReport report, OutageImpact outage)
     {
+        if (FindFailedLinks(report) is { } links)
+            yield return links;
         if (outage.HasNodes)
             yield return Describe(outage, isPdUnavailable: report.PdError.Length > 0);
         if (outage is { HasNodes: true, HasLostPdNode: true })
@@ -39,6 +41,22 @@ internal static class AvailabilityChecks
                 "an election takes a few seconds. If this lasts longer, check the disks and the logs of the PD nodes"
             );
         }
+    }
+
+    private static Finding? FindFailedLinks(ClusterReport report)
+    {
+        var links = report
+            .Nodes.SelectMany(node => node.FailedLinks, (node, other) => new[] { node.Address, other })
+            .Select(ends => $"between {List(ends.Order(StringComparer.Ordinal))}")
+            .Distinct()
+            .ToList();
+        if (links.Count == 0)
+            return null;
+        return Warning(
+            CheckNames.Nodes,
+            $"the network has failed {List(links)}, although these nodes are running",
+            "check the routes and firewalls between them. Stop no other node until then"
+        );
     }
 
     /// <summary>Returns one finding for all nodes that are out of service, with all that follows from it.</summary>

@@ -43,6 +43,9 @@ internal sealed class ConnectivityTable(SystemAddress self, int lostRounds)
     /// <summary>The members that are lost, or halfway there.</summary>
     public IEnumerable<SystemAddress> Suspects => _links.Keys.Where(member => RoundsSinceAlive(member) > _silentRounds);
 
+    /// <summary>The members that are silent here, but have just responded to a PD node.</summary>
+    public IEnumerable<SystemAddress> FailedLinks => _own.Silent.Where(m => Reports.Any(r => r.Heard.Contains(m)));
+
     /// <summary>Ends a round, and returns the probe that begins the next one.</summary>
     /// <param name="others">The members that get the probe.</param>
     public ConnectivityProbe NextRound(IEnumerable<SystemAddress> others, bool isSlow, bool isDegraded)

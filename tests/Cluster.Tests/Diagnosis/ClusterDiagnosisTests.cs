@@ -63,6 +63,17 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void Failed_link_is_named_once_although_both_ends_report_it()
+    {
+        _report.Nodes[0].FailedLinks.Add("n3");
+        _report.Nodes[2].FailedLinks.Add("n1");
+        Assert.Equal(
+            "The network has failed between n1 and n3, although these nodes are running.",
+            Single(Severity.Warning, "nodes").Problem
+        );
+    }
+
+    [Fact]
     public void Report_says_what_the_loss_of_nodes_and_of_each_site_would_stop()
     {
         foreach (var (node, site) in _report.Nodes.Zip("abcc"))
