@@ -3,7 +3,6 @@ using Akka.Cluster;
 using Akka.Event;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Network;
-using TiKvActors.Actors.Network;
 using TiKvActors.Regions;
 using AkkaCluster = Akka.Cluster.Cluster;
 
