@@ -1,3 +1,5 @@
+using TiKvActors.Protocol.Common;
+
 namespace TiKvActors.Regions.Links;
 
 /// <summary>
@@ -19,6 +21,7 @@ internal sealed class CongestionWindow(LinkLimits limits, uint start)
     private long _lastRequested = start;
     private double _window = limits.InitialWindow;
     private TimeSpan? _baseRoundTrip;
+    private TimeSpan _leastSinceDrain = TimeSpan.MaxValue;
     private TimeSpan _roundTrip;
     private TimeSpan _sampledAt;
     private TimeSpan _progressAt;
@@ -108,8 +111,17 @@ internal sealed class CongestionWindow(LinkLimits limits, uint start)
     {
         _roundTrip = now - sample.SentAt;
         var isDrained = IsDraining && sample.InFlight <= limits.MinWindow;
-        if (_baseRoundTrip is null || _roundTrip < _baseRoundTrip || isDrained)
-            _baseRoundTrip = _roundTrip < limits.MaxBaseRoundTrip ? _roundTrip : limits.MaxBaseRoundTrip;
+        var measured = Durations.Min(_roundTrip, limits.MaxBaseRoundTrip);
+        _baseRoundTrip = Durations.Min(_baseRoundTrip ?? measured, measured);
+        _leastSinceDrain = Durations.Min(_leastSinceDrain, measured);
+        if (isDrained)
+        {
+            // Another link may have kept a shared queue full during this drain. With too high a base, this link would
+            // starve that one, so the base rises only if the last drain agrees.
+            _baseRoundTrip = _leastSinceDrain;
+            _leastSinceDrain = measured;
+        }
+
         _sampledAt = now;
         if (isDrained)
             _saturatedSince = now;
