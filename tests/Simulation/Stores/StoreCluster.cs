@@ -42,6 +42,7 @@ internal sealed class StoreCluster
         if (profile.HasLinks)
             Raft = Raft with
             {
+                MaxMessageBytes = Math.Min(Raft.MaxMessageBytes, (256 << 10) / SimLinks.Scale),
                 MaxApplyingBytes = 1 << 20,
                 MaxInflightMessages = 256,
                 MaxInflightBytes = 1 << 20,
