@@ -77,6 +77,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
             },
             Slowdown = tikv.Health.Slowdown,
             FailedLinks = { Connectivity.Get(system).FailedLinks },
+            IsClosed = tikv.ClosedReason is not null,
             Resources = Resources(),
             LogLevel = NameOf(system.EventStream.LogLevel),
             RoundTrips = { roundTrips.Read() },

@@ -17,7 +17,9 @@ internal sealed class OutageImpact
         Absent = [.. report.Nodes.Where(n => n.Error.Length > 0)];
         Silent =
         [
-            .. report.Nodes.Where(n => n.Error.Length == 0 && silentStores.Exists(s => s.Store.Address == n.Address)),
+            .. report.Nodes.Where(n =>
+                n.Error.Length == 0 && (n.IsClosed || silentStores.Exists(s => s.Store.Address == n.Address))
+            ),
         ];
         var addresses = Absent.Concat(Silent).Select(n => n.Address).ToHashSet();
         // A node that responds may have another directory by now, so its address alone proves nothing.

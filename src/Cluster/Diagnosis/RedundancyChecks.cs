@@ -47,11 +47,7 @@ internal static class RedundancyChecks
             );
         }
 
-        // A node whose disk hangs or is full closes its engines, but has not lost its directory.
-        var explained = outage
-            .Silent.Concat(report.Nodes.Where(n => n.Slowdown is not null || ResourceChecks.HasFullDisk(n)))
-            .ToList();
-        foreach (var member in outage.MissingMembers.Where(m => explained.All(n => n.Address != m.Address)))
+        foreach (var member in outage.MissingMembers.Where(m => outage.Silent.All(n => n.Address != m.Address)))
         {
             yield return Warning(
                 CheckNames.Redundancy,
