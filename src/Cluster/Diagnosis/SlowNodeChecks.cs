@@ -14,7 +14,7 @@ internal static class SlowNodeChecks
         nodes
             // ResourceChecks reports full disks.
             .Where(node => node.Slowdown is { Cause: not HealthCause.DiskSpace })
-            .GroupBy(node => (node.Slowdown.Cause, node.Slowdown.IsDegraded))
+            .GroupBy(node => (node.Slowdown.Cause, node.Slowdown.IsDegraded, node.Slowdown.ProbationSeconds > 0))
             .Select(group => FindingOf([.. group]));
 
     /// <summary>Returns the name of a cause in metrics and in the console.</summary>
@@ -28,7 +28,7 @@ internal static class SlowNodeChecks
             _ => "network",
         };
 
-    /// <summary>Returns a clause such as "disk writes took 2.2 s".</summary>
+    /// <summary>Returns a clause such as "disk writes took up to 2.2 s".</summary>
     public static string Describe(Slowdown slowdown)
     {
         var delay = string.Create(CultureInfo.InvariantCulture, $"{slowdown.DelayMillis / 1000.0:0.#} s");
@@ -37,7 +37,7 @@ internal static class SlowNodeChecks
             HealthCause.Cpu => $"threads waited {delay} for the CPU",
             HealthCause.Network => $"the network delayed messages to all other nodes by {delay}",
             HealthCause.DiskSpace => "the disk is full",
-            var cause => $"{NameOf(cause)} took {delay}",
+            var cause => $"{NameOf(cause)} took up to {delay}",
         };
     }
 
@@ -50,13 +50,18 @@ internal static class SlowNodeChecks
             HealthCause.Network => (CheckNames.Nodes, "look for packet loss or a saturated link"),
             _ => (CheckNames.Disks, "look for a failing, throttled or overloaded disk"),
         };
-        var (state, effect) = worst.IsDegraded
-            ? ("degraded", "Healthy nodes take over the leaders until a while after the delays have ended")
-            : ("slow", "The leaders stay, because the other nodes are not much faster, or there are none");
+        var state = worst.IsDegraded ? "degraded" : "slow";
+        var remedy = worst switch
+        {
+            { ProbationSeconds: > 0 and var left } =>
+                $"the delays have eased. Unless they return, this ends in {left} s",
+            { IsDegraded: true } => $"{advice}. Healthy nodes take over the leaders. Stop no other node meanwhile",
+            _ => $"{advice}. The leaders stay, because too few other nodes are healthy and much faster",
+        };
         return Warning(
             check,
             $"{Nodes(nodes)} {(nodes.Count == 1 ? "is" : "are")} {state}: {Describe(worst)}",
-            $"{advice}. {effect} ({Guide})"
+            $"{remedy} ({Guide})"
         );
     }
 }

@@ -173,17 +173,19 @@ internal sealed class NodeHealth(HealthConfig config)
         }
 
         _healthyFor += Min(elapsed, config.MaxLossPerSample);
-        return _healthyFor < _probation ? Verdict : null;
+        if (_healthyFor is not { } healthyFor || healthyFor >= _probation)
+            return null;
+        return new Slowdown(Verdict) { ProbationSeconds = (uint)Math.Ceiling((_probation - healthyFor).TotalSeconds) };
     }
 
     /// <summary>
-    /// A load that follows the leaders could slow one node after the other. So only a full or hung disk can degrade
-    /// more than half of the nodes.
+    /// A load that follows the leaders could slow one node after the other. So only a full or hung disk can degrade a
+    /// node whose peers are mostly degraded already.
     /// </summary>
     private bool MayBeDegradedBy(HealthCause cause)
     {
-        var degraded = _others.Values.Count(other => other.IsDegraded) + 1;
-        return Verdict is not null || 2 * degraded <= _others.Count + 1 || cause == HealthCause.DiskSpace || IsDiskHung;
+        var degraded = _others.Values.Count(other => other.IsDegraded);
+        return Verdict is not null || 2 * degraded <= _others.Count || cause == HealthCause.DiskSpace || IsDiskHung;
     }
 
     private bool IsDiskHung => Max(_writes.Peak, _reads.Peak) >= config.HangTime;

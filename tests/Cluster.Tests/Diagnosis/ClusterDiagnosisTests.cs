@@ -49,8 +49,8 @@ public class ClusterDiagnosisTests
     }
 
     [Theory]
-    [InlineData(true, "Node n2 (store 2) is degraded: disk reads took 2.2 s.")]
-    [InlineData(false, "Node n2 (store 2) is slow: disk reads took 2.2 s.")]
+    [InlineData(true, "Node n2 (store 2) is degraded: disk reads took up to 2.2 s.")]
+    [InlineData(false, "Node n2 (store 2) is slow: disk reads took up to 2.2 s.")]
     public void Slow_node_is_named_with_its_cause(bool isDegraded, string expected)
     {
         _report.Nodes[1].Slowdown = new Slowdown
@@ -71,6 +71,17 @@ public class ClusterDiagnosisTests
             "The network has failed between n1 and n3, although these nodes are running.",
             Single(Severity.Warning, "nodes").Problem
         );
+    }
+
+    [Fact]
+    public void Closed_store_counts_as_lost_before_PD_misses_its_heartbeats()
+    {
+        _report.Nodes[1].IsClosed = true;
+        _report.Nodes[1].MemberId = 0;
+        _report.Nodes[1].Problems.Add("the disk may hang");
+        var finding = Single(Severity.Warning, "nodes");
+        Assert.EndsWith("could stop PD and 30 regions.", finding.Problem, StringComparison.Ordinal);
+        Assert.StartsWith("The disk may hang.", finding.Remedy, StringComparison.Ordinal);
     }
 
     [Fact]

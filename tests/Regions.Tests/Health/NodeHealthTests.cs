@@ -96,15 +96,29 @@ public class NodeHealthTests
         Assert.Equal("", Run(10));
     }
 
-    [Theory]
-    [InlineData(1, "a: DiskWrites")]
-    [InlineData(2, "a: DiskWrites, b: DiskWrites")]
-    public void Second_node_of_three_is_degraded_only_if_its_disk_hangs(double sync, string expected)
+    [Fact]
+    public void Two_slow_nodes_of_three_both_stay_degraded()
     {
         A.Sample = Syncs(1);
         Run(3);
-        B.Sample = Syncs(sync);
-        Assert.Equal(expected, Run(5));
+        B.Sample = Syncs(1);
+        for (var i = 0; i < 10; i++)
+            Assert.Equal("a: DiskWrites, b: DiskWrites", Run(3));
+    }
+
+    [Theory]
+    [InlineData(1, false)]
+    [InlineData(2, true)]
+    public void Last_healthy_node_is_degraded_only_if_its_disk_hangs(double sync, bool isDegraded)
+    {
+        foreach (var node in _nodes)
+        {
+            node.Sample = Syncs(sync);
+            Run(5);
+            node.Sample = default;
+        }
+
+        Assert.Equal("a: DiskWrites, b: DiskWrites" + (isDegraded ? ", c: DiskWrites" : ""), Verdicts);
     }
 
     [Fact]
