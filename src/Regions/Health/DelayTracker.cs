@@ -18,7 +18,8 @@ internal sealed class DelayTracker(HealthConfig config)
     /// <summary>For how long every delay has been at least <see cref="HealthConfig.MinDelay"/>.</summary>
     public TimeSpan SlowFor { get; private set; }
 
-    public bool HasLostTooMuch => _lostTime >= config.MaxLostTime && Peak >= config.MinDelay;
+    /// <summary>True if the resource has lost too much time, and is still losing more.</summary>
+    public bool HasLostTooMuch => _lostTime >= config.MaxLostTime && _sinceLastLoss < config.MaxLossPerSample;
 
     /// <summary>Above the threshold, so that links that stutter at different moments can all be beyond it.</summary>
     private TimeSpan Capacity => config.MaxLostTime + config.MaxLossPerSample;

@@ -175,6 +175,18 @@ public class NodeHealthTests
     }
 
     [Fact]
+    public void Node_whose_links_fail_one_after_the_other_is_not_degraded()
+    {
+        foreach (var other in _nodes.Skip(1))
+        {
+            _roundTrip = (from, to) => (from == A && to == other) || (from == other && to == A) ? 3 : 0.001;
+            Run(0.2);
+            _roundTrip = (_, _) => 0.001;
+            Assert.Equal("", Run(3));
+        }
+    }
+
+    [Fact]
     public void Distant_node_is_not_degraded()
     {
         var distant = new Node("d");
@@ -186,9 +198,9 @@ public class NodeHealthTests
     [Fact]
     public void Probation_doubles_with_each_relapse_and_is_reset_by_a_healthy_minute()
     {
-        Assert.Equal([13, 23, 43], new[] { SecondsToRecover(), SecondsToRecover(), SecondsToRecover() });
+        Assert.Equal([11, 21, 41], new[] { SecondsToRecover(), SecondsToRecover(), SecondsToRecover() });
         Run(60);
-        Assert.Equal(13, SecondsToRecover());
+        Assert.Equal(11, SecondsToRecover());
 
         int SecondsToRecover()
         {
