@@ -67,7 +67,7 @@ internal sealed class ConnectivityMonitor : UntypedActor, IWithTimers
 
     protected override void OnReceive(object message)
     {
-        // Once its membership has ended, this node must not look alive to the others.
+        // A node that has left the cluster ignores probes, so that other nodes count it as silent.
         if (_cluster.IsTerminated)
             return;
         switch (message)
@@ -143,7 +143,7 @@ internal sealed class ConnectivityMonitor : UntypedActor, IWithTimers
             return;
         foreach (var id in _table.Receive(probe))
         {
-            // In a large cluster, Akka monitors only some members from each node.
+            // Skip members that Akka doesn't monitor from this node: a heartbeat would start monitoring them.
             if (others.TryGetValue(id, out var member) && _cluster.FailureDetector.IsMonitoring(member.Address))
                 _cluster.FailureDetector.Heartbeat(member.Address);
         }

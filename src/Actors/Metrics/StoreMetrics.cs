@@ -33,7 +33,7 @@ internal static class StoreMetrics
         );
         metrics.Gauge(
             "tikv.node.degraded",
-            "1 for the cause that makes the node much slower than the others, so that it gives up its leaders; else 0",
+            "1 if the node is degraded by this cause, else 0. A degraded node gives up its leaders",
             () => Enum.GetValues<HealthCause>().Select(Degraded)
         );
         metrics.Gauge(

@@ -81,7 +81,7 @@ internal sealed class ConnectivityTable(SystemAddress self, int lostRounds)
     /// <summary>Records the probe of a PD node.</summary>
     /// <returns>
     /// The members to which this node is connected through the sender. There are none if the sender doesn't hear this
-    /// node: the others will down it then, and it has to find that out.
+    /// node. The cluster then downs this node, whose own failure detector must notice the partition too.
     /// </returns>
     public IEnumerable<SystemAddress> Receive(ConnectivityProbe probe)
     {

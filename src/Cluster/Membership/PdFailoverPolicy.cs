@@ -14,7 +14,7 @@ internal sealed record MetaLeaderAdvice(bool HandsOver, IReadOnlyList<string> Ta
 /// </summary>
 internal sealed class PdFailoverPolicy(SystemAddress self, ConnectivityTable table)
 {
-    /// <summary>With fewer PD nodes, the others are no majority.</summary>
+    /// <summary>The fewest PD nodes that keep a majority when one of them is removed.</summary>
     private const int MinPdNodes = 3;
 
     /// <summary>Longer than a single pause keeps a node slow.</summary>

@@ -15,7 +15,7 @@ internal sealed class DelayTracker(HealthConfig config)
     /// <summary>The longest delay within <see cref="HealthConfig.Window"/>.</summary>
     public TimeSpan Peak { get; private set; }
 
-    /// <summary>For how long every delay has been at least <see cref="HealthConfig.MinDelay"/>.</summary>
+    /// <summary>The time since a sample last had a delay below <see cref="HealthConfig.MinDelay"/>.</summary>
     public TimeSpan SlowFor { get; private set; }
 
     /// <summary>True if the resource has lost too much time, and is still losing more.</summary>

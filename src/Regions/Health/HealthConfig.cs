@@ -38,7 +38,7 @@ internal sealed record HealthConfig(TimeSpan ElectionTimeout)
     /// <summary>A node is degraded when it has lost this much time beyond <see cref="ToleratedShare"/>.</summary>
     public TimeSpan MaxLostTime => ElectionTimeout * 1.5;
 
-    /// <summary>The most that one sample adds to the lost time, so that a single pause degrades no node.</summary>
+    /// <summary>The maximum lost time per sample. It keeps one long pause from degrading a node.</summary>
     public TimeSpan MaxLossPerSample => SampleInterval * 3;
 
     /// <summary>A disk that is slow for this long is reported, even if no other node is faster.</summary>

@@ -29,7 +29,7 @@ internal sealed class NodeHealth(HealthConfig config)
     private TimeSpan _sinceProbe;
     private TimeSpan _probation;
 
-    /// <summary>For how long the samples have been good. The time in which none are taken does not count.</summary>
+    /// <summary>The time since the last bad verdict, without gaps in sampling; null if never degraded.</summary>
     private TimeSpan? _healthyFor;
     private volatile Slowdown? _slowdown;
     private volatile HealthReport _report = new();
