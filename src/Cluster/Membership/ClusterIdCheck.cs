@@ -56,11 +56,7 @@ internal static class ClusterIdCheck
 
         // A stray node must not keep healthy ones from starting, so the foreign nodes must outnumber this cluster's.
         if (!hasServed && contacts.IsComplete && foreign.Count > same + presumed)
-            return new ClusterIdCheckResult(
-                ClusterIdVerdict.Refused,
-                $"{Conflict(own, foreign[0])}. To join that cluster, start this node with an empty directory. "
-                    + "To keep its data, list the nodes of its own cluster"
-            );
+            return new ClusterIdCheckResult(ClusterIdVerdict.Refused, Conflict(own, foreign[0]));
         if (same > 0 || (isMember && contacts.IsComplete && (hasServed || MayServeAlone(settings, node, contacts))))
             return new ClusterIdCheckResult(ClusterIdVerdict.Confirmed);
 
@@ -107,9 +103,19 @@ internal static class ClusterIdCheck
             + $"Clients of the two see different data. {remedy}";
     }
 
-    private static string Conflict(ClusterIdentity own, ProbedNode other) =>
-        $"the data directory belongs to {Name(own)}, but {other.Address}, which is listed in {JoinSettings.Option}, "
-        + $"belongs to {Name(other.Identity)}";
+    private static string Conflict(ClusterIdentity own, ProbedNode other)
+    {
+        var listed = $"{other.Address}, which is listed in {JoinSettings.Option},";
+        if (own.ClusterId != 0 && own.ClusterId == other.Identity.ClusterId)
+        {
+            return $"PD of {Name(own)} was reset, and either this node or {listed} belongs to a meta group that was "
+                + "declared lost. Start the node that missed the reset with an empty directory";
+        }
+
+        return $"the data directory belongs to {Name(own)}, but {listed} belongs to {Name(other.Identity)}. "
+            + "To join that cluster, start this node with an empty directory. "
+            + "To keep its data, list the nodes of its own cluster";
+    }
 
     private static string Name(ClusterIdentity identity) =>
         identity.ClusterId != 0
