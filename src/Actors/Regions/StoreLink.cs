@@ -34,6 +34,9 @@ internal sealed class StoreLink(
     /// <param name="Address">The host:port of the store's Akka endpoint.</param>
     public sealed record AddressKnown(string Address);
 
+    /// <param name="Store">The other store's actor; null if it has been replaced.</param>
+    public sealed record Identified(IActorRef? Store);
+
     /// <summary>Sends a message to an actor on the other store's node, with the sender of this message.</summary>
     public sealed record Carry(IMessage Message, ActorPath Recipient) : INoSerializationVerificationNeeded;
 
@@ -60,6 +63,7 @@ internal sealed class StoreLink(
     private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private string? _address;
     private ActorSelection? _remote;
+    private IActorRef? _remoteRef;
     private long _reportedDrops;
     private TimeSpan _nextWarningAt;
 
@@ -72,6 +76,9 @@ internal sealed class StoreLink(
                 break;
             case Probe probe:
                 _remote?.Tell(new Identify(probe.SentAt.Ticks), Context.Parent);
+                break;
+            case Identified identified:
+                _remoteRef = identified.Store;
                 break;
             case WantsSafeTs:
                 Send(new StoreRaftBatch { WantsSafeTs = true });
@@ -87,6 +94,7 @@ internal sealed class StoreLink(
                 break;
             case AddressKnown known when known.Address != _address:
                 _address = known.Address;
+                _remoteRef = null;
                 _remote = Context.System.ActorAt(known.Address, Context.Parent.Path.Name);
                 // If one of the two stores has lost writes, it should learn that before it votes for a third one.
                 if (report().Seen is not null)
@@ -116,7 +124,11 @@ internal sealed class StoreLink(
         batch.Journal = report();
         batch.Heartbeat = store.Liveness.HeartbeatTo(header.ToStoreId, store.Now);
         batch.ClusterVersion = _version.Current;
-        _remote?.Tell(batch);
+        // A selection's envelope costs four more copies of the batch, but only a selection reaches a restarted store.
+        if (bytes >= BulkRoute.MinBytes && _remoteRef is not null)
+            _remoteRef.Tell(batch);
+        else
+            _remote?.Tell(batch);
     }
 
     private void SendWaiting()

@@ -37,6 +37,7 @@ internal sealed class StoreTransport(
     private readonly ConcurrentDictionary<string, ulong> _storesByAddress = new();
     private readonly ChunkAssembler _chunks = new(LinkLimits.Default);
     private readonly Dictionary<ulong, string> _addresses = [];
+    private readonly Dictionary<ulong, ulong> _incarnations = [];
     private readonly StoreTopology _topology = store.Resources.Topology;
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(host.System);
 
@@ -70,7 +71,7 @@ internal sealed class StoreTransport(
 
                 return true;
             case ActorIdentity { MessageId: long sentAt } response:
-                OnProbeResponse(TimeSpan.FromTicks(sentAt), response.Subject?.Path.Address);
+                OnProbeResponse(TimeSpan.FromTicks(sentAt), response.Subject);
                 return true;
             case StoreMessage.LinkNeeded wanted:
                 LinkTo(wanted.StoreId);
@@ -197,6 +198,12 @@ internal sealed class StoreTransport(
 
     private void OnHeartbeat(ulong from, StoreHeartbeat heartbeat, TimeSpan now)
     {
+        if (_incarnations.GetValueOrDefault(from) != heartbeat.Incarnation)
+        {
+            _incarnations[from] = heartbeat.Incarnation;
+            FindLink(from)?.Tell(new StoreLink.Identified(null));
+        }
+
         var roundTrip = store.Liveness.Receive(from, heartbeat, now);
         if (roundTrip is not null && _addresses.TryGetValue(from, out var address))
             health.Receive(address, heartbeat.Vitals?.Health, roundTrip.Value, now);
@@ -294,11 +301,14 @@ internal sealed class StoreTransport(
             link.Tell(new StoreLink.AddressKnown(address));
     }
 
-    private void OnProbeResponse(TimeSpan sentAt, Address? from)
+    private void OnProbeResponse(TimeSpan sentAt, IActorRef? other)
     {
         var now = store.Now;
-        var address = $"{from?.Host}:{from?.Port}";
+        var address = other?.Path.Address.HostAndPort();
         foreach (var (storeId, _) in _addresses.Where(known => known.Value == address && sentAt <= now))
+        {
             _topology.NoteRoundTrip(storeId, now - sentAt);
+            _links[storeId].Tell(new StoreLink.Identified(other));
+        }
     }
 }
