@@ -26,6 +26,8 @@ internal sealed class StoreConnection : IAsyncDisposable
     /// </summary>
     private const int MinPipelinedBatch = 16;
 
+    private const int MinMeasuredBytes = 16 << 10;
+
     private static readonly TimeSpan _maxTransitTime = TimeSpan.FromSeconds(2);
 
     private readonly GrpcConnector _connector;
@@ -55,6 +57,7 @@ internal sealed class StoreConnection : IAsyncDisposable
     // How long a batch takes to reach the store, judging by a slow write, and when that write ended.
     private TimeSpan _transitTime;
     private long _transitMeasuredAt;
+    private long _batchBytes;
 
     /// <param name="isPipelined">
     /// Whether to send several smaller batches, so that the store works on one while the client fills the next. This
@@ -274,6 +277,7 @@ internal sealed class StoreConnection : IAsyncDisposable
             batch.Requests.Add(BatchCommandsCases.ToRequest(next.Request));
         }
 
+        _batchBytes = bytes;
         return batch;
     }
 
@@ -282,7 +286,8 @@ internal sealed class StoreConnection : IAsyncDisposable
         var now = Time.GetTimestamp();
         // The socket's buffers hold further batches.
         var transitTime = Durations.Min(3 * Time.GetElapsedTime(startedAt, now), _maxTransitTime);
-        if (transitTime >= _transitTime / 2)
+        // If a small batch was slow, this process has more likely paused.
+        if (_batchBytes >= MinMeasuredBytes && transitTime >= _transitTime / 2)
         {
             _transitTime = transitTime;
             _transitMeasuredAt = now;
