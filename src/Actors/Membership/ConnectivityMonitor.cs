@@ -6,6 +6,7 @@ using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Network;
 using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Regions.Health;
 using TiKvActors.Regions.Peers;
 using AkkaCluster = Akka.Cluster.Cluster;
@@ -31,7 +32,10 @@ internal sealed class ConnectivityMonitor : UntypedActor, IWithTimers
 
     private sealed record StopChecked(bool IsSafe);
 
+    private sealed record MayCheckStop;
+
     private static readonly TimeSpan _interval = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan _maxStopBackoff = TimeSpan.FromSeconds(30);
 
     private readonly AkkaCluster _cluster = AkkaCluster.Get(Context.System);
     private readonly MetaClient _group = MetaClient.Get(Context.System);
@@ -43,6 +47,7 @@ internal sealed class ConnectivityMonitor : UntypedActor, IWithTimers
     private string? _bridge;
     private LocalNode? _node;
     private bool _isLeaving;
+    private TimeSpan _stopBackoff = _interval;
 
     /// <summary>Whether this node leads the meta group. It is known only while there is a bridge to PD.</summary>
     private bool _leads;
@@ -97,6 +102,11 @@ internal sealed class ConnectivityMonitor : UntypedActor, IWithTimers
                 _membership.Restart(new RestartReason(RestartCause.SlowsPd, reason));
                 break;
             case StopChecked:
+                // Each check asks all replicas of all stores.
+                Timers.StartSingleTimer(nameof(MayCheckStop), new MayCheckStop(), _stopBackoff);
+                _stopBackoff = Durations.Min(2 * _stopBackoff, _maxStopBackoff);
+                break;
+            case MayCheckStop:
                 _isLeaving = false;
                 break;
             default:
@@ -169,6 +179,8 @@ internal sealed class ConnectivityMonitor : UntypedActor, IWithTimers
             _membership.Remove(pdNode);
         }
 
+        if (_node?.Health.Verdict is null)
+            _stopBackoff = _interval;
         var mayLeave = !_isLeaving && Context.System.Uptime >= _membership.Owner.MayMovePdAfter;
         if (_policy.ShouldLeave(succession, _group.Clock.Now) && mayLeave)
         {
