@@ -4,6 +4,7 @@ using Akka.Actor.Setup;
 using Akka.Cluster.Sharding;
 using Akka.Configuration;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
@@ -116,7 +117,7 @@ public sealed class TikvService
     public async Task ReadyAsync(CancellationToken cancellationToken = default)
     {
         var started = StartAsync();
-        while (await MissingAsync().ConfigureAwait(false) is { Length: > 0 })
+        while (!await IsReadyAsync().ConfigureAwait(false))
         {
             if (started.IsFaulted)
                 await started.ConfigureAwait(false);
@@ -131,15 +132,20 @@ public sealed class TikvService
         }
     }
 
-    /// <summary>Describes why the node is not ready; empty if it is.</summary>
-    internal async Task<string> MissingAsync()
+    internal async Task<bool> IsReadyAsync() =>
+        await CheckHealthAsync().ConfigureAwait(false) is { Status: HealthStatus.Healthy };
+
+    /// <summary>Returns whether the node is ready, and otherwise what is missing.</summary>
+    internal async Task<HealthCheckResult> CheckHealthAsync()
     {
         if (_node is not { } node)
-            return "the node has not started yet";
+            return HealthCheckResult.Unhealthy("the node has not started yet");
         if (node.Ended.IsCompleted)
-            return "the node has stopped";
+            return HealthCheckResult.Unhealthy("the node has stopped");
         var now = await node.CheckReadinessAsync().ConfigureAwait(false);
-        return now.Missing;
+        if (now.IsReady)
+            return HealthCheckResult.Healthy();
+        return now.IsUsable ? HealthCheckResult.Degraded(now.Missing) : HealthCheckResult.Unhealthy(now.Missing);
     }
 
     /// <summary>

@@ -9,16 +9,15 @@ namespace TiKvActors.Actors.Nodes;
 internal static class NodeOutages
 {
     /// <summary>Returns the reasons why a node can't serve; empty if none.</summary>
-    public static IReadOnlyList<string> Of(TikvExtension node)
-    {
-        var reasons = Find(node).Select(outage => outage.Reason).ToList();
-        // A node with a full disk still answers quickly.
-        if (node.Health.Verdict is { Cause: not HealthCause.DiskSpace } verdict)
-            reasons.Add($"the node is degraded: {SlowNodeChecks.Describe(verdict)}");
-        return reasons;
-    }
+    public static IReadOnlyList<string> Of(TikvExtension node) => [.. Find(node).Select(outage => outage.Reason)];
 
-    /// <summary>Returns the reasons other than a slowdown, each with what to do about it.</summary>
+    /// <summary>Returns why the node is degraded; null if it isn't, or only has a full disk, and so isn't slow.</summary>
+    public static string? DegradationOf(TikvExtension node) =>
+        node.Health.Verdict is { Cause: not HealthCause.DiskSpace } verdict
+            ? $"the node is degraded: {SlowNodeChecks.Describe(verdict)}"
+            : null;
+
+    /// <summary>Returns the reasons why a node can't serve, each with what to do about it.</summary>
     internal static IEnumerable<string> WithRemedies(TikvExtension node) =>
         Find(node).Select(outage => $"{outage.Reason.TrimEnd('.')}. {outage.Remedy}");
 

@@ -35,7 +35,7 @@ internal sealed class ManagementMount
         _options = options;
         _site = new Lazy<ManagementHandler>(CreateSite);
         Metrics = MetricsEndpoint.Create(services);
-        Probes = new StatusProbes(async () => await Service.MissingAsync().ConfigureAwait(false) is "");
+        Probes = new StatusProbes(() => Service.IsReadyAsync());
     }
 
     public RequestDelegate Metrics { get; }

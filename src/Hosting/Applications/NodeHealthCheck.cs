@@ -12,8 +12,6 @@ internal sealed class NodeHealthCheck(TikvService node) : IHealthCheck
         CancellationToken cancellationToken = default
     ) => CheckAsync(node, cancellationToken);
 
-    public static async Task<HealthCheckResult> CheckAsync(TikvService node, CancellationToken cancellationToken) =>
-        await node.MissingAsync().WaitAsync(cancellationToken).ConfigureAwait(false) is { Length: > 0 } missing
-            ? HealthCheckResult.Unhealthy(missing)
-            : HealthCheckResult.Healthy();
+    public static Task<HealthCheckResult> CheckAsync(TikvService node, CancellationToken cancellationToken) =>
+        node.CheckHealthAsync().WaitAsync(cancellationToken);
 }

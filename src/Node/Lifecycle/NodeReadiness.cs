@@ -40,8 +40,14 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
     /// </summary>
     public IReadOnlyList<string> Outages { get; init; } = [];
 
-    /// <summary>True if the node can be used.</summary>
-    public bool IsReady =>
+    /// <summary>Why the node is much slower than the others; null if it isn't.</summary>
+    public string? Degradation { get; init; }
+
+    /// <summary>True if the node can be used, and counts when another one is to stop.</summary>
+    public bool IsReady => IsUsable && Degradation is null;
+
+    /// <summary>True if the node can be used, although it may be degraded.</summary>
+    public bool IsUsable =>
         StorageOpen && MemberUp && PdKnown && Accepted && Outages.Count == 0 && CatchingUp.Length == 0;
 
     /// <summary>Describes what is missing; empty if the node is ready.</summary>
@@ -53,6 +59,7 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
                     [
                         StorageOpen ? null : "the store is not open",
                         .. Outages,
+                        Degradation,
                         MemberUp switch
                         {
                             true => null,
@@ -104,9 +111,10 @@ internal sealed class ReadinessCheck
         {
             Refusals = tikv.Refusals,
             Outages = NodeOutages.Of(tikv),
+            Degradation = NodeOutages.DegradationOf(tikv),
             Blocker = tikv.Membership.Blocker,
         };
-        if (!now.IsReady)
+        if (!now.IsUsable)
             return now;
         if (ports is { Serving.IsCompleted: false })
             return now with { Outages = ["the node does not serve clients yet"] };
