@@ -231,6 +231,11 @@ internal sealed partial class RaftNode
         return room < int.MaxValue && room < EntryCache.SizeOf(_log.Slice(peer.Next, peer.Next, room)[0]);
     }
 
+    /// <summary>Returns whether a follower would be sent a new entry soon, rather than old ones or nothing.</summary>
+    public bool GetsNewEntries(ulong id) =>
+        _progress.GetValueOrDefault(id) is { State: ReplicationState.Probe or ReplicationState.Replicate } peer
+        && peer.Next >= _log.FirstCachedIndex;
+
     private long RoomInLink(Progress peer) => (Links?.InflightLimit(peer.Id) ?? long.MaxValue) - peer.InflightBytes;
 
     /// <summary>Sends <paramref name="peer"/> everything that its window allows.</summary>

@@ -43,6 +43,9 @@ internal abstract class RegionRequest(Context context, TimeSpan deadline)
     /// </summary>
     public virtual int AddedBytes => 0;
 
+    /// <summary>The size of the keys and values for which the links to the followers need room.</summary>
+    public virtual int ReplicatedBytes => AddedBytes;
+
     /// <returns>Null if every key that the request touches lies in the region, else <c>key_not_in_region</c>.</returns>
     public virtual Error? CheckKeys(Region region) => null;
 
@@ -181,6 +184,8 @@ internal abstract class WriteRequest(Context context, TimeSpan deadline) : Regio
     public virtual bool IsImport => false;
 
     public override int AddedBytes => IsImport || Mutations.Any(m => m.Put is not null) ? Bytes : 0;
+
+    public override int ReplicatedBytes => Bytes;
 
     public abstract void Succeed();
 

@@ -34,6 +34,9 @@ internal sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong pe
 
     public bool IsDegraded(ulong memberId) => HealthOf(memberId) != HealthLevel.Healthy;
 
+    /// <summary>Returns whether a member's disk hangs. It still responds to heartbeats, but stores no entries.</summary>
+    public bool IsHung(ulong memberId) => HealthOf(memberId) == HealthLevel.Hung;
+
     /// <summary>The least <see cref="StoreSpace.AvailableBytes"/> of the followers' stores.</summary>
     public long LeastAvailableBytes
     {

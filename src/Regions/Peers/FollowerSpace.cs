@@ -95,7 +95,10 @@ internal sealed class FollowerSpace(
         _short =
             lacking.Count == 0 ? null : lacking.ToDictionary(f => f.Id, f => earlier?.GetValueOrDefault(f.Id) ?? new());
 
-        var voters = followers.Where(f => f is { IsLearner: false, SilentChecks: < 2 }).Select(f => f.Id).ToList();
+        var voters = followers
+            .Where(f => f is { IsLearner: false, SilentChecks: < 2 } && !liveness.IsHung(f.Id))
+            .Select(f => f.Id)
+            .ToList();
         var full = voters.FindAll(id => _short?.ContainsKey(id) == true || liveness.SpaceOf(id).IsFull);
         var hasRoom = raft.IsMajority(id =>
             id == raft.Id ? !store.Space().IsFull : voters.Contains(id) && !full.Contains(id)

@@ -78,7 +78,7 @@ internal sealed class Peer
         Storage = new PeerStorage(Replica, Raft, _sender, initial);
         _backlog = new PeerBacklog(Raft, store.Pressure, Storage.Segments, store.RaftLogSpace);
         Validator = new RequestValidator(Replica, Raft, Liveness);
-        Requests = new PeerRequestDispatcher(Replica, Raft, Validator, _sender, store, random);
+        Requests = new PeerRequestDispatcher(Replica, Raft, Liveness, Validator, _sender, store, random);
         Raft.Links = Requests.Links;
         IncomingSnapshot = new IncomingSnapshot(Replica, Raft, Requests);
         Transfer = new LeadershipTransfer(Replica, Raft, Requests, Liveness, store.Topology);

@@ -6,6 +6,7 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Apply;
+using TiKvActors.Regions.Liveness;
 using TiKvActors.Regions.Scheduler;
 
 namespace TiKvActors.Regions.Peers;
@@ -23,6 +24,7 @@ internal sealed class PeerRequestDispatcher : ITxnSchedulerHost
     public PeerRequestDispatcher(
         Replica replica,
         RaftNode raft,
+        PeerLiveness liveness,
         RequestValidator validator,
         RaftSender sender,
         SharedPeerResources store,
@@ -36,7 +38,7 @@ internal sealed class PeerRequestDispatcher : ITxnSchedulerHost
         Scheduler = new TxnScheduler(this, replica.Config, store);
         Reads = new PeerReads(replica, raft, validator, Scheduler, sender, random);
         Proposals = new ProposalQueue(replica, raft, Scheduler);
-        Links = new FollowerLinks(replica, raft, store.Links);
+        Links = new FollowerLinks(replica, raft, liveness, store.Links);
         Throttle = new WriteThrottle(replica, Proposals, Links, store.Pressure);
         Proposer = new Proposer(replica, raft, Scheduler, Proposals);
     }

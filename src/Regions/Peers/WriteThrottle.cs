@@ -5,7 +5,7 @@ namespace TiKvActors.Regions.Peers;
 /// <summary>
 /// Queues writes that add data, in FIFO order, while the region, its store or the links to a majority are overloaded. A
 /// waiting write applies backpressure to its sender, whereas a refused one is sent again. So a write is refused only if
-/// it has waited too long. All other requests pass.
+/// it has waited too long. Large deletions join the queue only if the links are full. All other requests pass.
 /// </summary>
 internal sealed class WriteThrottle(
     Replica replica,
@@ -14,6 +14,8 @@ internal sealed class WriteThrottle(
     StoreWritePressure store
 )
 {
+    private const int SmallDeletionBytes = 4 << 10;
+
     /// <summary>Requests that have had no effect yet. The gateway limits their size.</summary>
     private readonly Queue<Waiting> _waiting = new();
 
@@ -29,7 +31,7 @@ internal sealed class WriteThrottle(
     public bool Admit(RegionRequest request, TimeSpan now)
     {
         var bytes = request.AddedBytes;
-        if (bytes == 0)
+        if (bytes == 0 && (request.ReplicatedBytes <= SmallDeletionBytes || TryReserveLinks(request, now)))
             return true;
         var isUnwantedImport = request is WriteRequest { IsImport: true } && store.RefusesImports;
         if (isUnwantedImport || _waiting.Count >= replica.Config.MaxPendingRequests)
@@ -38,7 +40,7 @@ internal sealed class WriteThrottle(
             return false;
         }
 
-        var limiter = SlowestLimiter();
+        var limiter = bytes == 0 ? null : SlowestLimiter();
         var position = limiter?.Enqueue(bytes, now) ?? 0;
         var write = new Waiting(request, limiter, position, now + replica.Config.MaxThrottleTime);
         if (IsEmpty && TryProceed(write, now))
@@ -102,10 +104,12 @@ internal sealed class WriteThrottle(
         var isDue =
             proposals.HasRoomFor(request)
             && (write.RateLimiter is null || write.RateLimiter.IsDue(write.Position, now));
-        _waitsForLinks =
-            isDue && !links.TryReserve(request.AddedBytes, proposals.PendingWriteBytes, request.Deadline - now);
+        _waitsForLinks = isDue && !TryReserveLinks(request, now);
         return isDue && !_waitsForLinks;
     }
+
+    private bool TryReserveLinks(RegionRequest request, TimeSpan now) =>
+        links.TryReserve(request.ReplicatedBytes, proposals.PendingWriteBytes, request.Deadline - now);
 
     private void Refuse(RegionRequest request) => replica.Reply(request, replica.Busy(Reason()));
 

@@ -1,4 +1,6 @@
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftCmdpb;
+using TiKvActors.Regions.Links;
 
 namespace TiKvActors.Regions.Tests.Peers;
 
@@ -107,6 +109,29 @@ public sealed class FollowerSpaceTests
         Assert.Equal(last, _leader.Peer.Raft.LastIndex);
         Delete("old");
         Assert.Equal(writes, _cluster.Stores[_leader.StoreId].Data.Count);
+    }
+
+    [Fact]
+    public void Full_follower_completes_the_majority_if_the_disk_of_the_other_one_hangs()
+    {
+        PutMany(3);
+        _cluster.HoldJournal(_other.StoreId);
+        _cluster.Liveness[_other.StoreId].SetHealth(new HealthReport { Level = HealthLevel.Hung });
+        _cluster.Tick(3);
+        Delete("old");
+        Assert.Equal(3, _cluster.Stores[_leader.StoreId].Data.Count);
+    }
+
+    [Fact]
+    public void Writes_reserve_no_room_in_the_link_to_a_suspended_follower()
+    {
+        PutMany(1);
+        var limits = LinkLimits.Default with { MinWindow = 8 };
+        var link = new LinkFlowControl(limits, incarnation: 1, wake: () => { });
+        _leader.Resources.Links[_full.StoreId] = link;
+        for (var i = 0; i < 100; i++)
+            Put("k");
+        Assert.True(link.Backlog.AdmitsCatchUp);
     }
 
     private void SetSpace(PeerCluster.Replica replica, StoreSpace space)

@@ -42,7 +42,8 @@ internal sealed class TestWrite(Context context, TimeSpan deadline, params Reque
 
     public override IReadOnlyList<Request> Mutations => mutations;
 
-    public override int Bytes => mutations.Sum(m => (m.Put?.Key.Length ?? 0) + (m.Put?.Value.Length ?? 0));
+    public override int Bytes =>
+        mutations.Sum(m => ((m.Put?.Key ?? m.Delete?.Key)?.Length ?? 0) + (m.Put?.Value.Length ?? 0));
 
     public override void Succeed() => Outcome.Set(null);
 

@@ -1,4 +1,5 @@
 using TiKvActors.Protocol.Errors;
+using TiKvActors.Regions.Links;
 
 namespace TiKvActors.Regions.Tests.Peers;
 
@@ -56,6 +57,34 @@ public sealed class WriteThrottleTests
         Assert.All([get.Outcome, delete.Outcome, unlock.Outcome], o =>
             Assert.True(o is { IsSettled: true, Error: null })
         );
+    }
+
+    [Fact]
+    public void Large_deletion_waits_for_full_links_but_not_for_its_store()
+    {
+        Pressure.OfEngines = 1;
+        Put(20);
+        Assert.True(IsWritten(Delete(keys: 1000)));
+
+        foreach (var follower in _cluster.Replicas.Where(r => r != _leader))
+        {
+            var link = new LinkFlowControl(LinkLimits.Default, incarnation: 1, wake: () => { });
+            link.Backlog.Reserve(LinkLimits.Default.FullBytes);
+            _leader.Resources.Links[follower.StoreId] = link;
+        }
+
+        var large = Delete(keys: 1000);
+        Assert.True(IsWritten(Delete(keys: 1)));
+        _cluster.Tick(10);
+        Assert.Equal(RegionErrorKind.ServerIsBusy, large.Outcome.Kind);
+
+        TestWrite Delete(int keys)
+        {
+            var mutations = Enumerable.Range(0, keys).Select(i => Requests.Delete($"{i:D100}"));
+            var delete = new TestWrite(_leader.Context(), TimeSpan.MaxValue, [.. mutations]);
+            _cluster.Submit(_leader, delete);
+            return delete;
+        }
     }
 
     [Fact]

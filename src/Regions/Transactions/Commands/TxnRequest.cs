@@ -35,6 +35,10 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
             ? prewrite.Mutations.Sum(m => m.Op is Op.Put or Op.Insert ? m.Key.Length + m.Value.Length : 0)
             : 0;
 
+    // Commits and rollbacks never wait, because they release locks.
+    public override int ReplicatedBytes =>
+        message is PrewriteRequest prewrite ? prewrite.Mutations.Sum(m => m.Key.Length + m.Value.Length) : 0;
+
     public override bool ClientWillRetry =>
         _response
             is PessimisticLockResponse
