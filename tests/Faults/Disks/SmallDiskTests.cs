@@ -66,14 +66,9 @@ public sealed class SmallDiskTests(ITestOutputHelper print) : IAsyncLifetime
         var before = FreeBytes;
         var least = before;
         var loading = isBulkLoad ? _client.Imports.LoadAsync(Rows().ToAsyncEnumerable()) : PutRowsAsync();
-        await Eventually.TrueAsync(
-            () =>
-            {
-                least = Math.Min(least, FreeBytes);
-                return loading.IsCompleted;
-            },
-            "the rows are written"
-        );
+        using var samples = new PeriodicTimer(TimeSpan.FromMilliseconds(20));
+        while (!loading.IsCompleted && await samples.WaitForNextTickAsync())
+            least = Math.Min(least, FreeBytes);
         await loading;
         print.WriteLine($"MiB free: {before >> 20} before, {least >> 20} at least, {FreeBytes >> 20} after");
         // After puts, RocksDB's compactions use more of the reserve.
