@@ -135,6 +135,14 @@ groups:
           summary: "{{ $labels.node }} is much slower than the other nodes. The cause: {{ $labels.cause }}."
           action: "Healthy nodes lead its regions meanwhile. `tkv ctl diagnose` shows the delay, and what to look for."
 
+      - alert: TikvNodeSlow
+        expr: avg_over_time(tikv_node_slow[5m]) > 0.5
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.node }} is slow, but keeps its leaders. The cause: {{ $labels.cause }}."
+          action: "`tkv ctl diagnose` shows the delay, and what to look for."
+
   - name: tikv-requests
     rules:
       - alert: TikvRequestsFail

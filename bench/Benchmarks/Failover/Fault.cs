@@ -50,7 +50,8 @@ internal sealed record Fault(string Id, string Title, Injection InjectAsync)
         new("full-disk", "full disk", Disk("quota write . 1000000")),
         // The puts need more than the link's rate.
         new("narrow", "links of 1 Mbit/s", Links(new(Megabits: 1), BetweenNodes)) { ValueBytes = 8_000 },
-        new("loss", "10% packet loss", Links(new(Loss: 0.1), AllLinks)),
+        // A node reports packet loss only after several delays.
+        new("loss", "10% packet loss", Links(new(Loss: 0.1), AllLinks)) { MinDuration = TimeSpan.FromSeconds(24) },
         new("partition", "full partition", Links(TapNetwork.Way.Cut, AllLinks)),
         new("one-way", "one-way partition", Links(TapNetwork.Way.Cut, FromNodes)),
         new("partial", "partial partition", Links(TapNetwork.Way.Cut, WithPeer)),

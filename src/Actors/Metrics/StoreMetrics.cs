@@ -34,7 +34,10 @@ internal static class StoreMetrics
         metrics.Gauge(
             "tikv.node.degraded",
             "1 if the node is degraded by this cause, else 0. A degraded node gives up its leaders",
-            () => Enum.GetValues<HealthCause>().Select(Degraded)
+            () => Causes(isDegraded: true)
+        );
+        metrics.Gauge("tikv.node.slow", "1 if this cause slows the node, but doesn't degrade it, else 0", () =>
+            Causes(isDegraded: false)
         );
         metrics.Gauge(
             "tikv.store.damaged",
@@ -60,8 +63,15 @@ internal static class StoreMetrics
 
         FeedStreamTotals? Feeds() => node()?.Store?.FeedTotals;
 
-        MetricSample Degraded(HealthCause cause) =>
-            new(health.Verdict?.Cause == cause ? 1 : 0, ("cause", SlowNodeChecks.NameOf(cause)));
+        IEnumerable<MetricSample> Causes(bool isDegraded)
+        {
+            var slowdown = health.Slowdown;
+            foreach (var cause in Enum.GetValues<HealthCause>())
+            {
+                var applies = slowdown?.Cause == cause && slowdown.IsDegraded == isDegraded;
+                yield return new MetricSample(applies ? 1 : 0, ("cause", SlowNodeChecks.NameOf(cause)));
+            }
+        }
 
         IEnumerable<MetricSample> Sizes()
         {

@@ -11,7 +11,7 @@ internal static class AvailabilityChecks
     {
         if (FindFailedLinks(report) is { } links)
             yield return links;
-        if (outage.HasNodes)
+        if (outage.HasNodes && !IsExplainedByLinks(report, outage))
             yield return Describe(outage, isPdUnavailable: report.PdError.Length > 0);
         if (outage is { HasNodes: true, HasLostPdNode: true })
             yield break;
@@ -43,6 +43,12 @@ internal static class AvailabilityChecks
         }
     }
 
+    /// <summary>A node behind a failed link doesn't respond to the reporting one, although it serves.</summary>
+    private static bool IsExplainedByLinks(ClusterReport report, OutageImpact outage) =>
+        report.PdError.Length == 0
+        && outage is { Silent: [], RegionsWithoutMajority: 0, PdLacksMajority: false }
+        && outage.Absent.All(absent => report.Nodes.Any(node => node.FailedLinks.Contains(absent.Address)));
+
     private static Finding? FindFailedLinks(ClusterReport report)
     {
         var links = report
@@ -52,11 +58,13 @@ internal static class AvailabilityChecks
             .ToList();
         if (links.Count == 0)
             return null;
-        return Warning(
+        var finding = Warning(
             CheckNames.Nodes,
             $"the network has failed {List(links)}, although these nodes are running",
             "check the routes and firewalls between them. Stop no other node until then"
         );
+        finding.RelatedChecks.AddRange([CheckNames.Regions, CheckNames.Redundancy]);
+        return finding;
     }
 
     /// <summary>Returns one finding for all nodes that are out of service, with all that follows from it.</summary>
@@ -65,8 +73,10 @@ internal static class AvailabilityChecks
         var causes = new List<string>();
         if (outage.Absent.Count > 0)
             causes.Add($"{Nodes(outage.Absent)} {(outage.Absent.Count == 1 ? "does" : "do")} not respond");
-        if (outage.Silent.Count > 0)
-            causes.Add($"PD gets no heartbeats from {Nodes(outage.Silent)}");
+        if (outage.Silent.Where(n => n.IsClosed).ToList() is [_, ..] closed)
+            causes.Add($"{Nodes(closed)} {(closed.Count == 1 ? "has closed its store" : "have closed their stores")}");
+        if (outage.Silent.Where(n => !n.IsClosed).ToList() is [_, ..] silent)
+            causes.Add($"PD gets no heartbeats from {Nodes(silent)}");
 
         var broken = new List<string>();
         var atRisk = new List<string>();

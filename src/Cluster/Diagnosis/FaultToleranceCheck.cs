@@ -3,7 +3,10 @@ using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 
 namespace TiKvActors.Cluster.Diagnosis;
 
-/// <summary>Determines which further failures would leave PD and every region with a majority.</summary>
+/// <summary>
+/// Determines which further failures would leave PD and every region with a majority. Degraded nodes don't count,
+/// because all writes would wait for them.
+/// </summary>
 internal static class FaultToleranceCheck
 {
     public static IEnumerable<Survival> Run(ClusterReport report, ClusterLayout layout, OutageImpact outage)
@@ -11,6 +14,7 @@ internal static class FaultToleranceCheck
         if (layout.VoterSets is null || report.PdError.Length > 0)
             yield break;
         var away = outage.Absent.Concat(outage.Silent).Select(n => n.Address).ToHashSet();
+        var degraded = report.Nodes.Where(n => n.Slowdown is { IsDegraded: true }).Select(n => n.Address).ToHashSet();
         var stores = layout
             .Stores.Where(s => !outage.LostStores.Contains(s.Id))
             .ToDictionary(s => s.Id, s => s.Address);
@@ -52,7 +56,8 @@ internal static class FaultToleranceCheck
                 Fails([.. nodes.Select(node => servingPdNodes.Contains(node) ? node : null)]);
 
             bool Fails(List<string?> voters) =>
-                voters.Count(node => node is not null && !lost.Contains(node)) - anyNodes <= voters.Count / 2;
+                voters.Count(node => node is not null && !lost.Contains(node) && !degraded.Contains(node)) - anyNodes
+                <= voters.Count / 2;
         }
     }
 }

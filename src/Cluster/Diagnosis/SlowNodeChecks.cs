@@ -4,7 +4,7 @@ using static TiKvActors.Cluster.Diagnosis.FindingText;
 
 namespace TiKvActors.Cluster.Diagnosis;
 
-/// <summary>Names the nodes that are degraded or have a slow disk, and the cause.</summary>
+/// <summary>Names the nodes that are degraded or slow, and the cause.</summary>
 internal static class SlowNodeChecks
 {
     private const string Guide = "docs/operating/troubleshooting.md#handle-a-degraded-node";
@@ -46,7 +46,7 @@ internal static class SlowNodeChecks
         var worst = nodes.Select(node => node.Slowdown).MaxBy(slowdown => slowdown.DelayMillis)!;
         var (check, advice) = worst.Cause switch
         {
-            HealthCause.Cpu => (CheckNames.Nodes, "look for a CPU limit, busy neighbours or swapping"),
+            HealthCause.Cpu => (CheckNames.Nodes, "look for busy neighbours or swapping"),
             HealthCause.Network => (CheckNames.Nodes, "look for packet loss or a saturated link"),
             _ => (CheckNames.Disks, "look for a failing, throttled or overloaded disk"),
         };
@@ -56,6 +56,7 @@ internal static class SlowNodeChecks
             { ProbationSeconds: > 0 and var left } =>
                 $"the delays have eased. Unless they return, this ends in {left} s",
             { IsDegraded: true } => $"{advice}. Healthy nodes take over the leaders. Stop no other node meanwhile",
+            { Cause: HealthCause.Network } => $"{advice}. The leaders stay, because the delays are brief",
             _ => $"{advice}. The leaders stay, because too few other nodes are healthy and much faster",
         };
         return Warning(

@@ -22,6 +22,7 @@ internal sealed class ServerRunner(ServerOptions options, Output output)
     private const string PublicHostKey = "akka.remote.dot-netty.tcp.public-hostname";
 
     private static readonly TimeSpan _reportInterval = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan _slowStartTime = TimeSpan.FromSeconds(15);
 
     /// <summary>Serves until it is cancelled.</summary>
     /// <exception cref="CommandException">The port cannot be used, or the settings are invalid.</exception>
@@ -37,7 +38,7 @@ internal sealed class ServerRunner(ServerOptions options, Output output)
         await CheckNameAsync(nodeOptions, cancellation);
         var management = options.Management(nodeOptions);
         using var traces = TraceExport.Start(nodeOptions.Config ?? Config.Empty);
-        await using var node = await StartAsync(nodeOptions, management);
+        await using var node = await ReportWhileStartingAsync(() => StartAsync(nodeOptions, management));
         await using var web = management.Enabled ? await ManagementServer.StartAsync(node, management) : null;
         await using var probes = options.Probes is { } probe
             ? await HealthProbeServer.StartAsync(node, probe.Host, probe.Port + options.PortOffset)
@@ -157,6 +158,15 @@ internal sealed class ServerRunner(ServerOptions options, Output output)
 
         // Two names prove nothing: a new pod can get the address of a deleted one, whose DNS record is still cached.
         output.Alert($"warning: --join {other} resolves to this node, {self}. If it means this node, {advice}");
+    }
+
+    /// <summary>A disk that hangs blocks the start before the node can report anything itself.</summary>
+    private async Task<TikvNode> ReportWhileStartingAsync(Func<Task<TikvNode>> start)
+    {
+        var starting = Task.Run(start);
+        while (await Task.WhenAny(starting, Task.Delay(_slowStartTime)) != starting)
+            Report("the node is still opening its data directory. If this lasts, check the disk");
+        return await starting;
     }
 
     private static async Task<TikvNode> StartAsync(NodeOptions nodeOptions, ManagementSettings management)

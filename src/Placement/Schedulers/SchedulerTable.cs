@@ -45,9 +45,6 @@ internal sealed class ActiveScheduler(Scheduler description, IScheduler algorith
 /// </summary>
 internal sealed class SchedulerTable
 {
-    /// <summary>The slow score from which a store counts as degraded, on TiKV's scale from 1 to 100.</summary>
-    private const ulong DegradedScore = 80;
-
     /// <summary>The names of all schedulers, in the order in which they run.</summary>
     public static IReadOnlyList<string> Names { get; } =
     [
@@ -149,7 +146,7 @@ internal sealed class SchedulerTable
     {
         var rules = new LeaderConstraints();
         // A degraded store moves its leaders itself. PD only has to keep them away.
-        foreach (var store in stores.All.Where(s => stores.StatsOf(s.Id)?.SlowScore >= DegradedScore))
+        foreach (var store in stores.All.Where(s => stores.IsDegraded(s.Id)))
             rules.Evicted[store.Id] = "it is degraded";
         foreach (var active in _active.Values.Where(s => s.PausedUntil <= wall))
         {

@@ -43,6 +43,7 @@ internal sealed class StoreInspector(
                     RegionsSize = (ulong)load.Size,
                     LeadersSize = (ulong)load.LeadersSize,
                     Damage = view.Stores.StatsOf(store.Id)?.Damage ?? "",
+                    IsDegraded = view.Stores.IsDegraded(store.Id),
                 }
             );
         }

@@ -38,6 +38,9 @@ internal sealed record PerStoreSettings
 /// <param name="disconnectTime">A store without a heartbeat for this long gets no new peers or leaders.</param>
 internal sealed class StoreTable(TimeSpan disconnectTime)
 {
+    /// <summary>The threshold on TiKV's scale of slow scores, from 1 to 100.</summary>
+    private const ulong DegradedScore = 80;
+
     /// <summary>How long a store that has returned may take to catch up, or to find out that it must restart.</summary>
     private static readonly TimeSpan _settlingTime = TimeSpan.FromSeconds(10);
 
@@ -119,6 +122,9 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     public TimeSpan? LastSeenAt(ulong id) => _lastSeenAt.TryGetValue(id, out var at) ? at : null;
 
     public TimeSpan SilenceOf(ulong id, TimeSpan now) => now - (LastSeenAt(id) ?? _startedAt ?? now);
+
+    /// <summary>Returns whether the store's node was much slower than the others at its last heartbeat.</summary>
+    public bool IsDegraded(ulong id) => StatsOf(id)?.SlowScore >= DegradedScore;
 
     public StoreCondition ConditionOf(Store store, TimeSpan now) =>
         store.State switch

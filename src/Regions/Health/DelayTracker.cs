@@ -9,6 +9,7 @@ namespace TiKvActors.Regions.Health;
 internal sealed class DelayTracker(HealthConfig config)
 {
     private readonly Queue<(TimeSpan At, TimeSpan Delay)> _recent = new();
+    private readonly Queue<(TimeSpan At, TimeSpan Delay)> _stutters = new();
     private TimeSpan _lostTime;
     private TimeSpan _sinceLastLoss = config.MaxLossPerSample;
 
@@ -21,6 +22,9 @@ internal sealed class DelayTracker(HealthConfig config)
     /// <summary>True if the resource has lost too much time, and is still losing more.</summary>
     public bool HasLostTooMuch => _lostTime >= config.MaxLostTime && _sinceLastLoss < config.MaxLossPerSample;
 
+    /// <summary>The longest of the recent delays if they keep recurring, however briefly; otherwise zero.</summary>
+    public TimeSpan Stutter => _stutters.Count >= HealthConfig.MinStutters ? _stutters.Max(s => s.Delay) : default;
+
     /// <summary>Above the threshold, so that links that stutter at different moments can all be beyond it.</summary>
     private TimeSpan Capacity => config.MaxLostTime + config.MaxLossPerSample;
 
@@ -32,7 +36,10 @@ internal sealed class DelayTracker(HealthConfig config)
         while (now - _recent.Peek().At > config.Window)
             _recent.Dequeue();
         Peak = _recent.Max(sample => sample.Delay);
+        while (_stutters.TryPeek(out var oldest) && now - oldest.At > config.StutterWindow)
+            _stutters.Dequeue();
 
+        var wasLosing = _sinceLastLoss == TimeSpan.Zero;
         var isSlow = delay >= config.MinDelay;
         var counted = Min(elapsed, config.MaxLossPerSample);
         SlowFor = isSlow ? SlowFor + counted : TimeSpan.Zero;
@@ -43,6 +50,8 @@ internal sealed class DelayTracker(HealthConfig config)
             // Several samples may see the same operation, whose time must count only once.
             _lostTime = Min(_lostTime + Min(delay, _sinceLastLoss), Capacity);
             _sinceLastLoss = TimeSpan.Zero;
+            if (!wasLosing)
+                _stutters.Enqueue((now, delay));
         }
     }
 }

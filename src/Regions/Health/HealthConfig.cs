@@ -12,6 +12,11 @@ internal sealed record HealthConfig(TimeSpan ElectionTimeout)
     /// <summary>The share of its time that a node may lose without becoming degraded.</summary>
     public const double ToleratedShare = 0.2;
 
+    /// <summary>A network with this many separate delays within <see cref="StutterWindow"/> is reported.</summary>
+    public const int MinStutters = 6;
+
+    public TimeSpan StutterWindow => ElectionTimeout * 30;
+
     public TimeSpan SampleInterval => ElectionTimeout * 0.2;
 
     /// <summary>Shorter delays never count.</summary>

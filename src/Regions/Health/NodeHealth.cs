@@ -39,7 +39,7 @@ internal sealed class NodeHealth(HealthConfig config)
     /// <summary>Why the node is degraded; null if it isn't.</summary>
     public Slowdown? Verdict => _slowdown is { IsDegraded: true } verdict ? verdict : null;
 
-    /// <summary>The <see cref="Verdict"/>, or else a slow disk although no other node is faster; null if none.</summary>
+    /// <summary>The <see cref="Verdict"/>, or else a delay that is only reported; null if none.</summary>
     public Slowdown? Slowdown => _slowdown;
 
     /// <summary>Whether the node is degraded by its CPU or network, and not merely on probation.</summary>
@@ -96,7 +96,7 @@ internal sealed class NodeHealth(HealthConfig config)
             _sampledAt = now;
             ForgetSilentNodes(now);
             Track(sample, elapsed, now);
-            _slowdown = Judge(elapsed) ?? FindSlowDisk();
+            _slowdown = Judge(elapsed) ?? FindSlowDisk() ?? FindLossyNetwork();
             _report = BuildReport();
 
             _sinceProbe += elapsed;
@@ -207,6 +207,15 @@ internal sealed class NodeHealth(HealthConfig config)
         }
 
         return null;
+    }
+
+    /// <summary>TCP turns each lost packet into a short delay. Together they may be too little for a verdict.</summary>
+    private Slowdown? FindLossyNetwork()
+    {
+        var delay = _others.Count < MinLinks ? TimeSpan.Zero : _others.Values.Min(other => other.Link.Stutter);
+        if (delay == TimeSpan.Zero)
+            return null;
+        return new Slowdown { Cause = HealthCause.Network, DelayMillis = (uint)delay.TotalMilliseconds };
     }
 
     private Slowdown Describe(HealthCause cause, bool isDegraded) =>

@@ -35,10 +35,12 @@ internal static class HealthLabels
     {
         if (node.Error.Length > 0)
             return (StatusColor.Bad, "No response");
-        if (node.Slowdown is { IsDegraded: var isDegraded, Cause: var cause })
-            return (StatusColor.Warning, $"{(isDegraded ? "Degraded" : "Slow")}: {SlowNodeChecks.NameOf(cause)}");
+        if (node.Slowdown is { IsDegraded: true, Cause: var cause })
+            return (StatusColor.Warning, $"Degraded: {SlowNodeChecks.NameOf(cause)}");
         if (node.Problems.Count > 0)
             return (StatusColor.Warning, "Has problems");
+        if (node.Slowdown is { } slowdown)
+            return (StatusColor.Warning, $"Slow: {SlowNodeChecks.NameOf(slowdown.Cause)}");
         return (StatusColor.Good, "Up");
     }
 

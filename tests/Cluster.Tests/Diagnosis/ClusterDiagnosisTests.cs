@@ -60,6 +60,7 @@ public class ClusterDiagnosisTests
             IsDegraded = isDegraded,
         };
         Assert.Equal(expected, Single(Severity.Warning, "disks").Problem);
+        Assert.Equal(isDegraded ? "PD and 30 regions" : "", _report.Survival[0].Stops);
     }
 
     [Fact]
@@ -74,13 +75,24 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void Node_behind_a_failed_link_is_not_reported_as_stopped()
+    {
+        _report.Nodes[0].FailedLinks.Add("n3");
+        _report.Nodes[2].Error = "no response";
+        Assert.StartsWith("The network", Single(Severity.Warning, "nodes").Problem, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void Closed_store_counts_as_lost_before_PD_misses_its_heartbeats()
     {
         _report.Nodes[1].IsClosed = true;
         _report.Nodes[1].MemberId = 0;
         _report.Nodes[1].Problems.Add("the disk may hang");
         var finding = Single(Severity.Warning, "nodes");
-        Assert.EndsWith("could stop PD and 30 regions.", finding.Problem, StringComparison.Ordinal);
+        Assert.Equal(
+            "Node n2 (store 2) has closed its store, so one more failure could stop PD and 30 regions.",
+            finding.Problem
+        );
         Assert.StartsWith("The disk may hang.", finding.Remedy, StringComparison.Ordinal);
     }
 

@@ -187,6 +187,19 @@ public class NodeHealthTests
     }
 
     [Fact]
+    public void Node_that_loses_packets_is_reported_but_keeps_its_leaders()
+    {
+        var random = new Random(1);
+        _roundTrip = (from, to) => (from == A || to == A) && random.Next(10) == 0 ? 0.22 : 0.001;
+        Assert.Equal("", Run(30));
+        Assert.Equal([HealthCause.Network, null, null], _nodes.Select(node => node.Health.Slowdown?.Cause));
+
+        _roundTrip = (_, _) => 0.001;
+        Run(30);
+        Assert.Null(A.Health.Slowdown);
+    }
+
+    [Fact]
     public void Distant_node_is_not_degraded()
     {
         var distant = new Node("d");

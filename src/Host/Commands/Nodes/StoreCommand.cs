@@ -308,6 +308,8 @@ internal static class StoreCommand
             foreach (var label in store.Store.Labels)
                 json.WriteString(label.Key, label.Value);
             json.WriteEndObject();
+            if (store.IsDegraded)
+                json.WriteBoolean("degraded", true);
             if (store.Damage.Length > 0)
                 json.WriteString("damage", store.Damage);
             if (store.WaitsFor.Length > 0)
@@ -319,6 +321,7 @@ internal static class StoreCommand
         {
             { Store.PhysicallyDestroyed: true } => $"{Name(store.Condition)} (destroyed)",
             { Damage.Length: > 0 } => $"{Name(store.Condition)} (damaged)",
+            { Condition: StoreCondition.Up, IsDegraded: true } => "up (degraded)",
             _ => Name(store.Condition),
         };
 
