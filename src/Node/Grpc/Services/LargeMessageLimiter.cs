@@ -76,7 +76,8 @@ internal sealed class LargeMessageLimiter(long limitBytes, TimeProvider time) : 
 
     public void Dispose() => _limiter.Dispose();
 
-    private static int PermitsFor(long bytes) => (int)Math.Clamp(bytes / PermitBytes, 1, int.MaxValue);
+    private static int PermitsFor(long bytes) =>
+        (int)Math.Clamp(Math.Ceiling((double)bytes / PermitBytes), 1, int.MaxValue);
 
     private static uint LengthOf(ReadOnlySequence<byte> message)
     {
