@@ -345,7 +345,10 @@ internal sealed class PeerMerge(
             Step = isLate ? MergeStep.MergeCancel : MergeStep.MergeCommit,
             Index = merge.Commit,
         };
-        if (!isLate)
+        // The merge may be committed without this store. An idle leader wouldn't notice that its followers are gone.
+        if (isLate)
+            removal.AskWhetherStillMember();
+        else
             step.Source = Region;
         foreach (var member in merge.Target.Peers)
             Send(merge.Target, member, step);

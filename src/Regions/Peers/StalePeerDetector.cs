@@ -77,7 +77,8 @@ internal sealed class StalePeerDetector(Replica replica, RaftNode raft, PeerRequ
             replica.Out.GiveUp = true;
     }
 
-    private void AskWhetherStillMember()
+    /// <summary>Asks the other members. Their stores respond only if this peer was removed or merged.</summary>
+    public void AskWhetherStillMember()
     {
         foreach (var peer in replica.Region.Peers)
         {
