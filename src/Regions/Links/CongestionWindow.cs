@@ -34,6 +34,10 @@ internal sealed class CongestionWindow(LinkLimits limits, uint start)
 
     public int BatchBytes => (int)Math.Clamp(Size, limits.MinWindow, limits.MaxExcessBytes) / 4;
 
+    /// <summary>The largest message that is sent without chunks, whose copies would slow a fast link down.</summary>
+    public int MaxWholeBytes =>
+        Size >= limits.MaxExcessBytes ? limits.MaxExcessBytes + limits.MinWindow : BatchBytes + BatchBytes / 2;
+
     /// <summary>A cautious estimate of the bytes per second. It rises only as fast as data arrives.</summary>
     public double Rate =>
         _window / Math.Max(_roundTrip.TotalSeconds, (TargetRoundTrip + limits.TargetDelay / 2).TotalSeconds);

@@ -104,7 +104,7 @@ internal sealed class LinkFlowControl(LinkLimits limits, ulong incarnation, Syst
                 return null;
             var batch = new StoreRaftBatch { Batch = _ready };
             if (_ready is null && _window.Room > 0)
-                bytes = _queue.Fill(batch, _window.BatchBytes);
+                bytes = _queue.Fill(batch, _window.BatchBytes, _window.MaxWholeBytes);
             _ready = null;
             _readyBytes = 0;
             return batch;

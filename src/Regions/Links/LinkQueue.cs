@@ -85,13 +85,13 @@ internal sealed class LinkQueue(LinkLimits limits, ulong firstId)
 
     /// <summary>Moves about this many bytes into a batch: whole Raft messages, and then at most one chunk.</summary>
     /// <returns>The bytes that were added.</returns>
-    public int Fill(StoreRaftBatch batch, int batchBytes)
+    public int Fill(StoreRaftBatch batch, int batchBytes, int maxWholeBytes)
     {
         var added = 0;
         while (added < batchBytes && batch.Chunk is null && NextLane() is { } lane)
         {
             var flow = TakeTurn(lane);
-            var bytes = TakeFrom(flow, batch, batchBytes);
+            var bytes = TakeFrom(flow, batch, batchBytes, maxWholeBytes);
             added += bytes;
             CountBytes(lane, -bytes);
             _virtualTime = lane.StartTag;
@@ -182,11 +182,11 @@ internal sealed class LinkQueue(LinkLimits limits, ulong firstId)
     }
 
     /// <returns>The part of the message's estimated size that was taken.</returns>
-    private int TakeFrom(Flow flow, StoreRaftBatch batch, int batchBytes)
+    private int TakeFrom(Flow flow, StoreRaftBatch batch, int batchBytes, int maxWholeBytes)
     {
         var first = flow.Messages.Peek();
         var left = Math.Max(0, first.Bytes - flow.Offset);
-        var isLast = left <= batchBytes + batchBytes / 2;
+        var isLast = left <= maxWholeBytes;
         if (isLast && flow.Offset == 0 && first.Message.Body is RaftMessage whole)
         {
             batch.Batch ??= new BatchRaftMessage();
