@@ -15,7 +15,7 @@ internal sealed record HealthConfig(TimeSpan ElectionTimeout)
     /// <summary>A network with this many separate delays within <see cref="StutterWindow"/> is reported.</summary>
     public const int MinStutters = 6;
 
-    public TimeSpan StutterWindow => ElectionTimeout * 30;
+    public TimeSpan StutterWindow => ElectionTimeout * 60;
 
     public TimeSpan SampleInterval => ElectionTimeout * 0.2;
 

@@ -195,7 +195,7 @@ public class NodeHealthTests
         Assert.Equal([HealthCause.Network, null, null], _nodes.Select(node => node.Health.Slowdown?.Cause));
 
         _roundTrip = (_, _) => 0.001;
-        Run(30);
+        Run(60);
         Assert.Null(A.Health.Slowdown);
     }
 
