@@ -191,6 +191,17 @@ public class RawApiFailureTests
     }
 
     [Fact]
+    public async Task Put_succeeds_at_a_leader_that_needs_longer_than_one_attempt()
+    {
+        await using var tikv = await _cluster.ConnectAsync(Impatient);
+        _cluster.OnKv = LoseWhen(
+            (address, request) => address == "n1:1" && request.Context.MaxExecutionDurationMs < 60
+        );
+        await tikv.Raw.PutAsync(K, K);
+        Assert.Equal(2, _cluster.KvRequests.Count(request => request.Address == "n1:1"));
+    }
+
+    [Fact]
     public async Task A_put_that_is_never_answered_is_undetermined()
     {
         await using var tikv = await _cluster.ConnectAsync(Impatient, callTimeout: Soon);

@@ -42,7 +42,7 @@ internal sealed record Fault(string Id, string Title, Injection InjectAsync)
         new("pause", "pause", PauseAsync),
         new("cpu", "5% of the CPU time", StarveAsync),
         new("sync-200ms", "syncs take 0.2 s", Disk("delay sync * 200")),
-        new("sync-1s", "syncs take 1 s", Disk("delay sync * 1000")),
+        new("sync-1s", "syncs take 1 s", Disk("delay sync * 1000")) { MinDuration = TimeSpan.FromSeconds(30) },
         new("sync-2s", "syncs take 2.2 s", Disk("delay sync * 2200")),
         new("sync-5s", "syncs take 5 s", Disk("delay sync * 5000")),
         new("hung-reads", "hung reads", Disk("stall read *")) { MinDuration = _hangTime },
@@ -51,7 +51,7 @@ internal sealed record Fault(string Id, string Title, Injection InjectAsync)
         // The puts need more than the link's rate.
         new("narrow", "links of 1 Mbit/s", Links(new(Megabits: 1), BetweenNodes)) { ValueBytes = 8_000 },
         // A node reports packet loss only after several delays.
-        new("loss", "10% packet loss", Links(new(Loss: 0.1), AllLinks)) { MinDuration = TimeSpan.FromSeconds(24) },
+        new("loss", "10% packet loss", Links(new(Loss: 0.1), AllLinks)) { MinDuration = TimeSpan.FromSeconds(45) },
         new("partition", "full partition", Links(TapNetwork.Way.Cut, AllLinks)),
         new("one-way", "one-way partition", Links(TapNetwork.Way.Cut, FromNodes)),
         new("partial", "partial partition", Links(TapNetwork.Way.Cut, WithPeer)),

@@ -73,6 +73,15 @@ internal sealed class Call
         return new(timeout < remaining ? timeout : remaining, remaining, _shared.Environment.Time, Cancellation);
     }
 
+    public void RecordTimeout(ulong storeId) => _shared.TimedOutStoreId = storeId;
+
+    /// <summary>
+    /// Doubles the timeout for a store at which an attempt has timed out, because a leader that is merely slow would
+    /// never finish otherwise. An attempt that can't be cancelled keeps its timeout.
+    /// </summary>
+    public TimeSpan TimeoutFor(ulong storeId, TimeSpan timeout) =>
+        storeId == _shared.TimedOutStoreId && _kind != RetrySafety.Lock ? 2 * timeout : timeout;
+
     /// <summary>
     /// Starts an attempt at a store. That of a <see cref="RetrySafety.Lock"/> ends only by its own timeout.
     /// </summary>
@@ -256,6 +265,7 @@ internal sealed class Call
         /// <summary>Created on the first failure, because nearly all calls succeed immediately.</summary>
         public ReplicaResponses? ReplicaResponses;
         public int FailedAttempts;
+        public ulong TimedOutStoreId;
         public volatile bool MayHaveHappened;
         public volatile AttemptFailure Last = AttemptFailure.None;
     }

@@ -143,7 +143,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
             return null;
         }
 
-        var timeout = TimeoutOf(request) + TransferTimeOf(request);
+        var timeout = call.TimeoutFor(peer.StoreId, TimeoutOf(request)) + TransferTimeOf(request);
         using var attempt = call.StartStoreAttempt(timeout);
         FillContext(context, call, region, peer, attempt.Timeout);
         environment.OnSending(context, address);
@@ -251,6 +251,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
                 break;
 
             default:
+                call.RecordTimeout(peer.StoreId);
                 text = $"store {peer.StoreId} at {address} did not respond within {timeout.TotalSeconds:0.###} s";
                 break;
         }

@@ -75,7 +75,8 @@ public sealed record TikvClientOptions : IBindableOptions
 
     /// <summary>
     /// The timeout of one attempt of a get, put, delete, batch or compare-and-swap. The client then tries another
-    /// replica. Queueing on the stream to a busy store does not count. A large request gets 2 s more for each MiB.
+    /// replica, and waits twice as long if it returns to the same one. Queueing on the stream to a busy store does not
+    /// count. A large request gets 2 s more for each MiB.
     /// </summary>
     public TimeSpan AttemptTimeout { get; set; } = TimeSpan.FromSeconds(3);
 
