@@ -33,8 +33,10 @@ public sealed class BatchCommandsStreamTests : IAsyncLifetime
             _system.ActorOf(Props.Create(() => new Store())),
             new MemoryAccount(_memory)
         );
-        await stream.SubmitAsync(Batch(0, Gets, new RawGetRequest()), CancellationToken.None);
-        await stream.SubmitAsync(Batch(Gets, Gets, new RawPutRequest()), CancellationToken.None);
+        // A second batch could find the stream full already.
+        var requests = Batch(0, Gets, new RawGetRequest());
+        requests.MergeFrom(Batch(Gets, Gets, new RawPutRequest()));
+        await stream.SubmitAsync(requests, CancellationToken.None);
         await Eventually.TrueAsync(() => stream.IsAnswered, "everything is answered");
         await Eventually.TrueAsync(() => !stream.HasRoom, "answers do not hold up requests");
         var more = stream.SubmitAsync(Batch(2 * Gets, 1, new RawPutRequest()), CancellationToken.None);
