@@ -40,7 +40,7 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
     /// </summary>
     public IReadOnlyList<string> Outages { get; init; } = [];
 
-    /// <summary>Why the node is much slower than the others; null if it isn't.</summary>
+    /// <summary>A message with the cause of the node's degradation; null if the node is not degraded.</summary>
     public string? Degradation { get; init; }
 
     /// <summary>True if the node can be used, and counts when another one is to stop.</summary>

@@ -123,7 +123,7 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
 
     public TimeSpan SilenceOf(ulong id, TimeSpan now) => now - (LastSeenAt(id) ?? _startedAt ?? now);
 
-    /// <summary>Returns whether the store's node was much slower than the others at its last heartbeat.</summary>
+    /// <summary>Returns whether the store reported in its last heartbeat that its node is degraded.</summary>
     public bool IsDegraded(ulong id) => StatsOf(id)?.SlowScore >= DegradedScore;
 
     public StoreCondition ConditionOf(Store store, TimeSpan now) =>
