@@ -32,7 +32,7 @@ public sealed class ConversionTests
         Assert.Equal(expected, new SqlCall(function, $"varchar charset {charset}", $"blob binary:{bytes}").Outcome());
 
     [Fact]
-    public void Invalid_bytes_are_null_with_a_warning_in_a_cast_and_fail_other_functions()
+    public void Cast_of_invalid_bytes_to_text_fails()
     {
         var context = new EvalContext(new DAGRequest { Flags = SqlCall.SelectFlags });
         var type = new FieldType
@@ -47,11 +47,11 @@ public sealed class ConversionTests
             Val = ByteString.CopyFrom(0x61, 0xFF),
             FieldType = type,
         };
-        var text = Apply(FromBinary, bytes);
+        var cast = Expression.Compile(Apply(CastStringAsString, Apply(FromBinary, bytes)), columns: 0, context);
 
-        Assert.True(Evaluate(Apply(CastStringAsString, text)).IsNull);
-        Assert.Equal(@"Cannot convert string 'a\xFF' from binary to utf8mb4", Assert.Single(context.Warnings).Msg);
-        Assert.Throws<SqlException>(() => Evaluate(Apply(CastStringAsString, Apply(Concat, text))));
+        var error = Assert.Throws<SqlException>(() => cast.Evaluate([]));
+
+        Assert.Equal(@"Cannot convert string 'a\xFF' from binary to utf8mb4", error.Message);
 
         Expr Apply(ScalarFuncSig function, Expr argument) =>
             new()
@@ -61,8 +61,6 @@ public sealed class ConversionTests
                 FieldType = type,
                 Children = { argument },
             };
-
-        Datum Evaluate(Expr expr) => Expression.Compile(expr, columns: 0, context).Evaluate([]);
     }
 
     [Theory]

@@ -98,7 +98,7 @@ internal static class TidbDeviations
             (ScalarFuncSig.DateDiff, _) => arguments.Any(a => a.Kind == DatumKind.Time && a.Time.LacksMonthOrDay),
             (ScalarFuncSig.CastJsonAsString, [{ Kind: DatumKind.Json } a]) => HasOtherText(a.Json),
             (ScalarFuncSig.RegexpInStrSig, [{ Kind: DatumKind.String } text, ..]) when text.Bytes.IsEmpty => true,
-            // A cast of invalid text depends on the SQL mode, which TiDB doesn't send.
+            // A cast of invalid text only warns in TiDB, whose own tests require that it fails in a store.
             (ScalarFuncSig.CastStringAsString, [{ IsNull: true }]) => call.Children[0].Sig == ScalarFuncSig.FromBinary,
             (ScalarFuncSig.Degrees or ScalarFuncSig.Cot, [{ Kind: DatumKind.Real } a]) => a.Real != 0,
             // Only digits may differ, so NULL and errors have no excuse.

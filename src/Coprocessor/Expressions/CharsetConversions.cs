@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.Text;
-using TiKvActors.Coprocessor.Tipb;
 using TiKvActors.Coprocessor.Types;
 
 namespace TiKvActors.Coprocessor.Expressions;
@@ -53,13 +52,9 @@ internal static class CharsetConversions
             var text = decodeOrNull(bytes);
             if (!text.IsNull)
                 return text;
-            // A cast of invalid bytes gives a warning in TiDB and MySQL, and an error in TiKV. TiDB doesn't send its
-            // SQL mode, so the store does what TiDB does in the default mode.
+            // Invalid bytes fail even in a cast, as in TiKV. TiDB's own cast only warns.
             var message = $"Cannot convert string '{Quote(bytes.Bytes)}' from binary to {charset}";
-            if (call.Caller != ScalarFuncSig.CastStringAsString)
-                throw new SqlException(SqlErrorCode.CannotConvertString, message);
-            call.EvalContext.Warn(SqlErrorCode.CannotConvertString, message);
-            return Datum.Null;
+            throw new SqlException(SqlErrorCode.CannotConvertString, message);
         });
     }
 

@@ -17,11 +17,10 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
     public bool IsColumn { get; init; }
 
     /// <param name="columns">The number of columns in a row.</param>
-    /// <param name="caller">The function that has the expression as an argument.</param>
     /// <exception cref="UnsupportedRequestException">
     /// The expression is malformed, or has a function that is not implemented.
     /// </exception>
-    public static Expression Compile(Expr? expr, int columns, EvalContext context, ScalarFuncSig? caller = null)
+    public static Expression Compile(Expr? expr, int columns, EvalContext context)
     {
         var type = SqlType.Of(expr?.FieldType);
         var isUnsigned = type.IsUnsigned;
@@ -34,8 +33,8 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
                     : new(type, row => row[index].InZoneOf(context).WithSign(isUnsigned)) { IsColumn = true };
             case ExprType.ScalarFunc:
                 var compile = FunctionRegistry.Find(expr.Sig);
-                Expression[] arguments = [.. expr.Children.Select(c => Compile(c, columns, context, expr.Sig))];
-                var evaluate = compile(new FunctionCall(type, arguments, context, expr.Val) { Caller = caller });
+                Expression[] arguments = [.. expr.Children.Select(c => Compile(c, columns, context))];
+                var evaluate = compile(new FunctionCall(type, arguments, context, expr.Val));
                 return new(type, type.Kind == DatumKind.Int ? row => evaluate(row).WithSign(isUnsigned) : evaluate);
             default:
                 var value = ReadConstant(expr, type).InZoneOf(context).WithSign(isUnsigned);

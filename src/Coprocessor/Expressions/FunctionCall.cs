@@ -9,9 +9,6 @@ namespace TiKvActors.Coprocessor.Expressions;
 /// <param name="Metadata">A message with further settings, for some functions.</param>
 internal sealed record FunctionCall(SqlType Type, Expression[] Arguments, EvalContext EvalContext, ByteString Metadata)
 {
-    /// <summary>The function that has this call as an argument; null if none.</summary>
-    public ScalarFuncSig? Caller { get; init; }
-
     public Expression this[int index] =>
         index < Arguments.Length
             ? Arguments[index]
