@@ -14,8 +14,14 @@ namespace TiKvActors.Placement;
 /// </summary>
 internal sealed class DeadlockDetector(TimeSpan lifetime)
 {
-    private readonly Dictionary<ulong, List<Wait>> _byTxn = [];
-    private readonly Dictionary<ByteString, Owner> _owners = [];
+    /// <summary>
+    /// The number of waits that one search follows, as in InnoDB. Otherwise a long chain of waits would cost PD quadratic
+    /// time. A cycle that is missed ends with a lock wait timeout.
+    /// </summary>
+    private const int MaxSearchSteps = 200;
+
+    private readonly Dictionary<ulong, List<Wait>> _byTxn = new(SeededHashComparer.Instance);
+    private readonly Dictionary<ByteString, Owner> _owners = new(SeededHashComparer.Instance);
     private TimeSpan _swept;
 
     private readonly record struct Wait(WaitForEntry Entry, TimeSpan SeenAt);
@@ -60,14 +66,16 @@ internal sealed class DeadlockDetector(TimeSpan lifetime)
     private ClosedCycle? FindCycle(ByteString key, bool hasKeyspaces)
     {
         var owner = _owners[key].Txn;
-        var cameBy = new Dictionary<ulong, WaitForEntry?> { [owner] = null };
+        var cameBy = new Dictionary<ulong, WaitForEntry?>(SeededHashComparer.Instance) { [owner] = null };
         var next = new Queue<ulong>([owner]);
-        while (next.TryDequeue(out var txn))
+        var steps = 0;
+        while (steps < MaxSearchSteps && next.TryDequeue(out var txn))
         {
             foreach (var (entry, _) in _byTxn.GetValueOrDefault(txn) ?? [])
             {
                 if (hasKeyspaces && KeyspaceKeys.IdOf(entry.Key.Span) != KeyspaceKeys.IdOf(key.Span))
                     continue;
+                steps++;
                 var wait = new WaitForEntry(entry) { WaitForTxn = _owners[entry.Key].Txn };
                 if (entry.Key.Equals(key))
                     return new ClosedCycle { Wait = wait, WaitChain = { Chain(txn, cameBy) } };
@@ -92,7 +100,8 @@ internal sealed class DeadlockDetector(TimeSpan lifetime)
     {
         if (!_byTxn.TryGetValue(wait.Entry.Txn, out var waits))
             _byTxn.Add(wait.Entry.Txn, waits = []);
-        waits.Add(wait);
+        if (waits.Count < MaxSearchSteps)
+            waits.Add(wait);
     }
 
     private void Remove(WaitForEntry entry)

@@ -20,6 +20,11 @@ internal static class RequestLimits
     /// </summary>
     public const int MaxEntryOverheadBytes = 64 * 1024;
 
+    /// <summary>
+    /// The maximum size of the secondary keys of an async commit. TiDB and client-go use two phases from 4 KiB on.
+    /// </summary>
+    public const int MaxSecondariesBytes = 64 * 1024;
+
     /// <summary>A hundred years.</summary>
     public const long MaxTtlSeconds = 100L * 365 * 24 * 60 * 60;
 

@@ -129,8 +129,11 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
             ? null
             : base.CheckOpen(region);
 
-    /// <summary>Returns whether this request, if it reads at a timestamp, reads the key.</summary>
-    public virtual bool Covers(ByteString key) => false;
+    /// <summary>
+    /// Returns whether this request, if it reads at a timestamp, may read one of the keys. The peer asks for every commit
+    /// in progress, so a large request returns true without a search.
+    /// </summary>
+    public virtual bool MayReadAny(SortedKeys keys) => false;
 
     /// <summary>
     /// Reads and answers. On a reader's thread, an exception fails the request. See <see cref="CanRunInline"/> for the
@@ -237,8 +240,9 @@ internal abstract class RangeDeletionRequest(Context context, TimeSpan deadline)
 internal abstract class LatchedRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
     private const int InlineKeys = 8;
+    private const int MaxPointKeys = 1024;
 
-    /// <summary>The keys that the current step reads and writes, as the data engine stores them.</summary>
+    /// <summary>The region keys that the current step reads and writes, ascending and without duplicates.</summary>
     public abstract IReadOnlyList<ByteString> Keys { get; }
 
     /// <summary>
@@ -272,7 +276,7 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     /// True if the current step reads many rows, for example to find its keys. Such steps run on the readers for scans,
     /// so that a get never waits behind one.
     /// </summary>
-    public virtual bool IsScan => Keys.Count == 0;
+    public virtual bool IsScan => Keys.Count is 0 or > MaxPointKeys;
 
     /// <summary>
     /// Reads the keys, decides, and keeps the decision for <see cref="Conclude"/>. Runs on any thread. An exception

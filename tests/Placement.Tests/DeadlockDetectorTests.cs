@@ -37,6 +37,20 @@ public sealed class DeadlockDetectorTests
         );
 
     [Fact]
+    public void Long_chain_of_waits_costs_linear_time() =>
+        Assert.Null(
+            Cost.CheckLinear(
+                size =>
+                {
+                    var chain = Enumerable.Range(1, size).Select(txn => Wait((ulong)txn + 1, (ulong)txn)).ToList();
+                    return () => new DeadlockDetector(Lifetime).Report([], chain, TimeSpan.Zero);
+                },
+                smallSize: 500,
+                largeSize: 8_000
+            )
+        );
+
+    [Fact]
     public void Wait_that_has_ended_closes_no_cycle()
     {
         Report(Wait(1, 2));

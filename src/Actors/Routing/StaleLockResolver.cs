@@ -14,11 +14,14 @@ internal sealed class StaleLockResolver(IRegionCaller regions, APIVersion mode) 
 {
     private const uint LocksPerPage = 256;
 
+    /// <summary>The rollback of this many keys fits into one log entry, however long they are.</summary>
+    private const int KeysPerRequest = 128;
+
     /// <summary>
-    /// The limit of one response. A page of locks with the longest keys takes half of it; a frame of the actor protocol
-    /// has space for twice as much.
+    /// The limit of one response. The largest one is a primary lock whose secondaries fill a log entry, which older
+    /// releases accepted. It fits into a frame of the actor protocol.
     /// </summary>
-    private const uint MaxPageBytes = 8 * 1024 * 1024;
+    private const uint MaxPageBytes = 13 * 1024 * 1024;
 
     private readonly TransactionResolver _transactions = new();
 
@@ -35,6 +38,7 @@ internal sealed class StaleLockResolver(IRegionCaller regions, APIVersion mode) 
     public async Task<int> ResolveAllAsync(ulong safePoint, IReadOnlyDictionary<ByteString, ByteString> lockless)
     {
         var resolved = 0;
+        ScanLockResponse? failed = null;
         var start = ByteString.Empty;
         while (true)
         {
@@ -61,7 +65,21 @@ internal sealed class StaleLockResolver(IRegionCaller regions, APIVersion mode) 
                 throw new RegionCallException($"the locks of region {region.Id} cannot be read: {error}");
             // Then read the region again: if it was split meanwhile, continuing after its old end would skip the part
             // that was split off.
-            await ResolveAsync(page.Locks, now: ulong.MaxValue);
+            try
+            {
+                await ResolveAsync(page.Locks, now: ulong.MaxValue);
+            }
+            catch (RegionCallException) when (!page.Equals(failed))
+            {
+                // The owner of a lock may have decided it meanwhile. Only locks that stay are a reason to give up.
+                failed = page;
+                continue;
+            }
+            catch (RegionCallException e)
+            {
+                throw new RegionCallException($"the locks of region {region.Id} cannot be resolved: {e.Message}");
+            }
+
             resolved += page.Locks.Count;
             if (page.Locks.Count > 0)
                 continue;
@@ -87,7 +105,7 @@ internal sealed class StaleLockResolver(IRegionCaller regions, APIVersion mode) 
         Action<IRegionResponse, int>? take
     )
     {
-        var left = keys.ToList();
+        ArraySegment<ByteString> left = keys.Order(ByteStringComparer.Instance).ToArray();
         while (left.Count > 0)
         {
             List<ByteString> share = [];
@@ -96,7 +114,11 @@ internal sealed class StaleLockResolver(IRegionCaller regions, APIVersion mode) 
                 ContextFor(left[0]),
                 region =>
                 {
-                    share = left.FindAll(key => KeyRanges.Contains(region, RegionKeys.FromTxnKey(key)));
+                    share =
+                    [
+                        .. left.Take(KeysPerRequest)
+                            .TakeWhile(key => KeyRanges.Contains(region, RegionKeys.FromTxnKey(key))),
+                    ];
                     return build(share);
                 }
             );
@@ -105,7 +127,7 @@ internal sealed class StaleLockResolver(IRegionCaller regions, APIVersion mode) 
             if (response is IKeyErrorsResponse { Errors: [var first, ..] })
                 throw ToException(first);
             take?.Invoke(response, share.Count);
-            left.RemoveAll(share.Contains);
+            left = left[share.Count..];
         }
     }
 

@@ -8,8 +8,10 @@ using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Peers.Shell;
+using TiKvActors.Regions.Space;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Regions.Transactions.Commands;
+using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Actors.Stores;
@@ -21,6 +23,7 @@ namespace TiKvActors.Actors.Stores;
 /// </summary>
 internal sealed class GarbageCollector(
     StoreContext store,
+    DataEngine engine,
     KeyKindClassifier keys,
     PeerRouter router,
     KnownSafePoints safePoints,
@@ -57,7 +60,7 @@ internal sealed class GarbageCollector(
     protected override void PreStart()
     {
         var minScans = Math.Max(1, Environment.ProcessorCount / CoresPerScan);
-        _schedule = new GcSchedule(store.Counters.Leaderships, ReadState, minScans);
+        _schedule = new GcSchedule(store.Counters.Leaderships, ReadState, ReadRowsOfPart, minScans);
     }
 
     protected override void OnReceive(object message)
@@ -87,16 +90,23 @@ internal sealed class GarbageCollector(
         _pressure.OfGarbage = _schedule.Pressure;
     }
 
-    private RaftApplyState? ReadState(ulong regionId)
+    private RaftApplyState? ReadState(ulong regionId) => TryRead(regionId, () => engine.ReadApplyState(regionId));
+
+    private long? ReadRowsOfPart(ulong regionId) =>
+        store.Ranges.FindOwned(regionId) is { } region
+            ? TryRead(regionId, () => SavedSizeScans.FindRowsOfPart(engine, region))
+            : null;
+
+    private T? TryRead<T>(ulong regionId, Func<T?> read)
     {
         try
         {
-            return store.Engine.ReadApplyState(regionId);
+            return read();
         }
         catch (Exception e) when (DiskErrors.Is(e))
         {
             _log.OldVersionsNotRemoved(regionId, e.Message);
-            return null;
+            return default;
         }
     }
 

@@ -10,6 +10,7 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Protocol.Routing;
 using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Storage.Mvcc;
@@ -42,10 +43,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
 
     private sealed record Cleaned(int Locks, Exception? Problem);
 
-    /// <summary>
-    /// The maximum number of locks resolved in one run. That many fit into one log entry when they are rolled back
-    /// together, however long their keys are.
-    /// </summary>
+    /// <summary>The maximum number of locks resolved in one run.</summary>
     private const int MaxLocks = 512;
 
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(10);
@@ -181,8 +179,12 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
         if (_pdTime.Milliseconds is not { } time)
             return [];
         // Most runs find no expired lock.
-        var led = new Lazy<List<Protocol.Metapb.Region>>(() =>
-            [.. _store.Ranges.Owned.Where(r => _store.Counters.Leaderships.Contains(r.Id))]
+        var led = new Lazy<Queue<Protocol.Metapb.Region>>(() =>
+            new(
+                _store
+                    .Ranges.Owned.Where(r => _store.Counters.Leaderships.Contains(r.Id))
+                    .OrderBy(r => r.StartKey, ByteStringComparer.Instance)
+            )
         );
         var now = time - (long)_interval.TotalMilliseconds;
         using var snapshot = _store.Engine.NewSnapshot();
@@ -190,11 +192,19 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
         var found = reader
             .ReadLocks(_next, ByteString.Empty)
             .Where(l => ExpiryOf(l.Lock) < now)
-            .Where(l => led.Value.Exists(r => KeyRanges.Contains(r, l.Key)))
+            .Where(l => SeekRegion(led.Value, l.Key))
             .Take(MaxLocks)
             .ToList();
         _next = found.Count == MaxLocks ? found[^1].Key : ByteString.Empty;
         return [.. found.Select(l => l.Lock.ToLockInfo(l.Key.Span))];
+    }
+
+    /// <summary>Drops the regions that end before a key, and returns whether the next one contains it.</summary>
+    private static bool SeekRegion(Queue<Protocol.Metapb.Region> sorted, ByteString key)
+    {
+        while (sorted.Count > 0 && KeyRanges.IsBelow(sorted.Peek().EndKey, key))
+            sorted.Dequeue();
+        return sorted.Count > 0 && KeyRanges.Contains(sorted.Peek(), key);
     }
 
     /// <summary>
@@ -207,7 +217,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
         using var snapshot = _store.Engine.NewSnapshot();
         using var reader = new MvccReader(snapshot);
         // Each transaction gets at most half of the list, so a large live one leaves room for the locks of dead ones.
-        var counts = new Dictionary<ulong, int>();
+        var counts = new Dictionary<ulong, int>(SeededHashComparer.Instance);
         foreach (var region in _keys.HasTransactions ? regions : [])
         {
             foreach (var (key, found) in reader.ReadLocks(region.StartKey, region.EndKey))

@@ -195,7 +195,7 @@ internal sealed class Store(
         var transport = _peers.Transport;
         var feedTotals = new FeedStreamTotals();
         var collector = _host.ActorOf(
-            () => new GarbageCollector(store, keys, router, node.SafePoints, node.Disk),
+            () => new GarbageCollector(store, node.Engines.Data, keys, router, node.SafePoints, node.Disk),
             "tikv.internal.dispatchers.slow",
             "garbage"
         );

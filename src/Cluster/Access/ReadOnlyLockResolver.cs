@@ -55,7 +55,9 @@ internal sealed class ReadOnlyLockResolver(IStoreAuthorizerHost store)
     private AccessDecision Resolve(ResolveLockRequest request)
     {
         HashSet<ulong> transactions =
-            request.StartVersion != 0 ? [request.StartVersion] : [.. request.TxnInfos.Select(info => info.Txn)];
+            request.StartVersion != 0
+                ? [request.StartVersion]
+                : request.TxnInfos.Select(info => info.Txn).ToHashSet(SeededHashComparer.Instance);
         var order = Comparer<ByteString>.Create(KeyRanges.Compare);
         if (request.Keys.Count == 0)
             ResolveIn(request, ByteString.Empty, ByteString.Empty, transactions);

@@ -4,6 +4,7 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Regions.Transactions;
 
 namespace TiKvActors.Cluster.Access;
 
@@ -79,9 +80,21 @@ internal sealed class StoreAuthorizer(IStoreAuthorizerHost store)
             && CheckLimit(limit, request, now) is { Response: not null } refusal
         )
             return refusal;
-        return rules.Allow(caller, permission with { AccessLevel = AccessLevel.Write })
-            ? default
-            : _readerLocks.Confine(request, permission.Keyspace, now);
+        if (!rules.Allow(caller, permission with { AccessLevel = AccessLevel.Write }))
+            return _readerLocks.Confine(request, permission.Keyspace, now);
+        return request is ResolveLockRequest resolve ? CheckOutcomes(resolve) : default;
+    }
+
+    /// <summary>
+    /// Refuses commits in the far future, until which a log backup would have to keep its files. Regions accept them,
+    /// because GC must be able to resolve any lock.
+    /// </summary>
+    private AccessDecision CheckOutcomes(ResolveLockRequest request)
+    {
+        var latest = request.TxnInfos.Select(info => info.Status).Append(request.CommitVersion).Max();
+        return RequestFactory.CheckTimestamp(latest, store.PdTime) is { } refusal
+            ? new AccessDecision(new ResolveLockResponse().WithError(refusal))
+            : default;
     }
 
     private AccessDecision CheckLimit(KeyspaceLimit limit, IRegionRequest request, TimeSpan now)

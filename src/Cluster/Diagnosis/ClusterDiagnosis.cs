@@ -22,6 +22,10 @@ internal static class ClusterDiagnosis
             .. SlowNodeChecks.Run(answered),
             .. ResourceChecks.Run(inspected),
             .. KeyspaceChecks.Run(report),
+            // An outage has its own finding.
+            inspected.Count == report.Nodes.Count
+                ? KeyspaceChecks.GarbageCollection(report)
+                : null,
             NodeMismatchChecks.Clocks(answered),
             NodeMismatchChecks.Timestamps(report.Timeline?.Lead ?? 0),
             NodeMismatchChecks.Versions(answered, report.PdError.Length == 0 ? report.Cluster?.Versions : null),

@@ -3,7 +3,7 @@ using static TiKvActors.Cluster.Diagnosis.FindingText;
 
 namespace TiKvActors.Cluster.Diagnosis;
 
-/// <summary>Checks that keyspaces have space below their size limits.</summary>
+/// <summary>Checks that keyspaces have space below their size limits, and that their garbage is collected.</summary>
 internal static class KeyspaceChecks
 {
     public static IEnumerable<Finding> Run(ClusterReport report) =>
@@ -17,4 +17,13 @@ internal static class KeyspaceChecks
                 : $"keyspace {limit.Keyspace} has used 90% of its size limit",
             $"delete keys, or raise the limit with tkv ctl keyspace limit {limit.Keyspace} --size SIZE"
         );
+
+    public static Finding? GarbageCollection(ClusterReport report) =>
+        report.GcProblem.Length == 0
+            ? null
+            : Warning(
+                CheckNames.Pd,
+                $"garbage collection fails, so old versions accumulate in all keyspaces: {report.GcProblem}",
+                "PD keeps trying. See the safe points with tkv ctl gc, and the oldest locks with tkv ctl lock"
+            );
 }

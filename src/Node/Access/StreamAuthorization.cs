@@ -11,6 +11,8 @@ internal sealed class StreamAuthorization(NodeAccessControl access, Caller calle
     private readonly HashSet<Permission> _permissions = [];
     private readonly CancellationTokenSource _revoked = new();
 
+    public Caller Caller => caller;
+
     /// <summary>Cancelled when the stream must end.</summary>
     public CancellationToken Revoked => _revoked.Token;
 

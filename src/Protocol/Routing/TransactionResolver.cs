@@ -181,6 +181,8 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
         // Pessimistic locks do not tell the size of their transaction.
         var isWhole =
             !status.IsForStaleLock && (isPessimistic ? resolveLater is not null : first.TxnSize >= LargeTransaction);
+        // Older releases accepted async commits that can only commit at 2^64-1. No snapshot would ever see them.
+        var commitTs = status.CommitTs == ulong.MaxValue ? 0 : status.CommitTs;
         return requests.SendAllAsync(locks.Select(l => l.Key), share => isPessimistic
                 ? new PessimisticRollbackRequest
                 {
@@ -191,7 +193,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
                 : new ResolveLockRequest
                 {
                     StartVersion = first.LockVersion,
-                    CommitVersion = status.CommitTs,
+                    CommitVersion = commitTs,
                     Keys = { isWhole ? [] : share },
                 });
     }

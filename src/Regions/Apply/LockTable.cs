@@ -1,22 +1,37 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Storage;
+using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
 
 namespace TiKvActors.Regions.Apply;
 
-/// <summary>The locks of a region as of its applied index.</summary>
-internal sealed class LockTable
+/// <summary>
+/// The locks of a region as of its applied index. A region may have millions. Of those that don't fit, the table keeps
+/// only the oldest timestamp, until it is loaded again.
+/// </summary>
+internal sealed class LockTable(long maxBytes = 16 << 20)
 {
+    /// <summary>The estimated memory of a lock besides its key.</summary>
+    private const int OverheadBytes = 100;
+
     /// <summary>
     /// The start timestamp of each lock, by key. It is 0 for a lock that will commit nothing itself: a lock that writes
     /// nothing, or a pessimistic lock, which is replaced before its transaction commits.
     /// </summary>
-    private readonly Dictionary<ByteString, ulong> _startTs = [];
+    private readonly Dictionary<ByteString, ulong> _startTs = new(SeededHashComparer.Instance);
 
     /// <summary>The number of locks for each start timestamp except 0.</summary>
     private readonly SortedDictionary<ulong, int> _keys = [];
+
+    private long _bytes;
+    private bool _hasOverflowed;
+    private ulong _oldestOmitted = ulong.MaxValue;
+
+    /// <summary>Half of the locks that were loaded, minus the deletions since. So loads take linear time in total.</summary>
+    private long _deletionsUntilReload;
 
     /// <summary>
     /// True if the lock column family holds a row that is not a lock. That happens in API mode v1, where raw keys may
@@ -24,36 +39,50 @@ internal sealed class LockTable
     /// </summary>
     public bool HasForeignRows { get; private set; }
 
-    public int Count => _startTs.Count;
+    /// <summary>The number of locks; null if the table is incomplete.</summary>
+    public int? Count => HasForeignRows || _hasOverflowed ? null : _startTs.Count;
+
+    /// <summary>Whether the table should be loaded again, because the locks that didn't fit may be gone.</summary>
+    public bool IsOutdated => _hasOverflowed && _deletionsUntilReload < 0;
 
     /// <summary>
-    /// The start timestamp of the oldest transaction that will commit something; 2^64-1 if there is none.
+    /// A lower bound of the start timestamps of the transactions that will commit something; 2^64-1 if there are none.
     /// </summary>
     public ulong Oldest
     {
         get
         {
             foreach (var (startTs, _) in _keys)
-                return startTs;
-            return ulong.MaxValue;
+                return Math.Min(startTs, _oldestOmitted);
+            return _oldestOmitted;
         }
     }
 
     /// <summary>Returns whether the key is known to have no lock.</summary>
-    public bool Lacks(ByteString key) => !HasForeignRows && !_startTs.ContainsKey(key);
+    public bool Lacks(ByteString key) => Count is not null && !_startTs.ContainsKey(key);
+
+    /// <summary>Adds the rows of a cursor over the region's locks to an empty table.</summary>
+    public void Load(IRangeCursor locks)
+    {
+        var count = 0L;
+        for (locks.SeekToFirst(); locks.Valid; locks.Next())
+        {
+            Put(ByteString.CopyFrom(locks.Key), locks.Value);
+            count++;
+        }
+
+        _deletionsUntilReload = count / 2;
+    }
 
     public void Put(ByteString key, ReadOnlySpan<byte> stored)
     {
         if (HasForeignRows)
             return;
-        Delete(key);
+        Remove(key);
         try
         {
             var record = LockRecord.Decode(key.Span, stored);
-            var startTs = record.Kind is LockKind.Put or LockKind.Delete ? record.StartTs : 0;
-            _startTs.Add(key, startTs);
-            if (startTs != 0)
-                _keys[startTs] = _keys.GetValueOrDefault(startTs) + 1;
+            Add(key, record.Kind is LockKind.Put or LockKind.Delete ? record.StartTs : 0);
         }
         catch (CorruptionException)
         {
@@ -63,11 +92,8 @@ internal sealed class LockTable
 
     public void Delete(ByteString key)
     {
-        if (!_startTs.Remove(key, out var startTs) || startTs == 0)
-            return;
-        _keys[startTs]--;
-        if (_keys[startTs] == 0)
-            _keys.Remove(startTs);
+        _deletionsUntilReload--;
+        Remove(key);
     }
 
     public void DeleteRange(ByteString startKey, ByteString endKey) =>
@@ -78,7 +104,37 @@ internal sealed class LockTable
 
     private void DeleteAll(Func<ByteString, bool> isGone)
     {
+        _deletionsUntilReload = -1;
         foreach (var key in _startTs.Keys.Where(isGone).ToList())
-            Delete(key);
+            Remove(key);
+    }
+
+    private void Add(ByteString key, ulong startTs)
+    {
+        // Pessimistic locks may stay for long. They leave room for the locks on which the safe timestamp depends.
+        if (_bytes >= (startTs == 0 ? maxBytes / 2 : maxBytes))
+        {
+            _hasOverflowed = true;
+            if (startTs != 0)
+                _oldestOmitted = Math.Min(_oldestOmitted, startTs);
+            return;
+        }
+
+        _startTs.Add(key, startTs);
+        _bytes += key.Length + OverheadBytes;
+        if (startTs != 0)
+            _keys[startTs] = _keys.GetValueOrDefault(startTs) + 1;
+    }
+
+    private void Remove(ByteString key)
+    {
+        if (!_startTs.Remove(key, out var startTs))
+            return;
+        _bytes -= key.Length + OverheadBytes;
+        if (startTs == 0)
+            return;
+        _keys[startTs]--;
+        if (_keys[startTs] == 0)
+            _keys.Remove(startTs);
     }
 }

@@ -60,12 +60,12 @@ internal sealed partial class RegionApplier(
     public EmptyRangeCache Cleared { get; } = new();
 
     /// <summary>
-    /// True if the region has written locks while <see cref="Locks"/> is null. Setting it would save writes.
+    /// True if the region writes locks, and <see cref="Locks"/> is null or outdated. Setting it would save writes.
     /// </summary>
-    public bool NeedsLocks => _hasPutLocks && Locks is null;
+    public bool NeedsLocks => _hasPutLocks && Locks is null or { IsOutdated: true };
 
     /// <summary>The number of locks; null if unknown.</summary>
-    public int? LockCount => Locks is { HasForeignRows: false } locks ? locks.Count : null;
+    public int? LockCount => Locks?.Count;
 
     public WrittenTotals Written { get; private set; }
 

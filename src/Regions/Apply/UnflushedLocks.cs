@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Regions.Apply;
 
@@ -9,7 +10,7 @@ namespace TiKvActors.Regions.Apply;
 /// </summary>
 internal sealed class UnflushedLocks
 {
-    private readonly Dictionary<ByteString, ByteString> _locks = [];
+    private readonly Dictionary<ByteString, ByteString> _locks = new(SeededHashComparer.Instance);
 
     // The previous values of all changes since the last mark.
     private readonly List<(ByteString Key, ByteString? Before)> _changes = [];

@@ -24,16 +24,19 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
 
     private readonly Dictionary<IFeedClient, FeedStream> _streams = [];
     private readonly Dictionary<ulong, RegionFeed> _feeds = [];
+    private readonly Dictionary<string, FeedUser> _users = [];
 
-    /// <summary>The windows whose subscriptions are not all live, in scheduling order.</summary>
-    private readonly Queue<FlowControlWindow> _starting = [];
     private KeyKind _keyKind;
     private long _ticks;
 
     /// <summary>True if <see cref="Tick"/> has nothing to do.</summary>
     public bool IsIdle => _streams.Count == 0 && _feeds.Count == 0;
 
-    public void Open(IFeedClient client) => _streams.Add(client, new FeedStream(client, totals, settings));
+    public void Open(IFeedClient client)
+    {
+        _users.TryAdd(client.User, new FeedUser(settings));
+        _streams.Add(client, new FeedStream(client, _users[client.User], totals, settings));
+    }
 
     public void Close(IFeedClient client)
     {
@@ -76,20 +79,25 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
     }
 
     /// <summary>
-    /// Forwards what the appliers have written, reads one slice of a scan, and sends what clients have space for.
+    /// Forwards what the appliers have written, reads one slice of a scan for each user, and sends what clients have space
+    /// for.
     /// </summary>
     /// <returns>True if there may be more to do immediately.</returns>
     public bool Work()
     {
         PublishApplied();
         Flush();
-        var hasScanned = Scan();
+        var hasScanned = false;
+        foreach (var user in _users.Values)
+            hasScanned |= Scan(user.Starting);
         Flush();
         return hasScanned;
     }
 
     public void Tick()
     {
+        foreach (var user in _users.Values)
+            user.Tick();
         PublishApplied();
         var phase = _ticks++ % TicksPerInterval;
         // The round of phase 0 has usually ended by then.
@@ -142,9 +150,11 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
             return new Error { Refusal = refusal };
         if (request.RegionId != 0 && stream.Find(request.RegionId, request.RequestId).Count > 0)
             return new Error { DuplicateRequest = new() { RegionId = request.RegionId } };
-        return totals.Subscriptions < settings.MaxSubscriptions
+        return stream.User.MaySubscribe(_users.Values.Sum(user => user.Weight))
             ? null
-            : FeedErrors.Busy($"the store already has {totals.Subscriptions} subscriptions");
+            : FeedErrors.Busy(
+                $"the store has {totals.Subscriptions} subscriptions, and accepts no more from this user"
+            );
     }
 
     private Error? Register(FlowControlWindow window, ChangeDataRequest request)
@@ -163,7 +173,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
             return new Error { Refusal = $"the range has no keys of the requested kind in region {regionId}" };
 
         if (window.Starting is null)
-            _starting.Enqueue(window);
+            window.User.Starting.Enqueue(window);
         var subscription = new Subscription(request, feed, window, start, end);
         window.Add(subscription);
         feed.Add(subscription);
@@ -233,12 +243,12 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
     }
 
     /// <returns>False if no subscription can catch up now.</returns>
-    private bool Scan()
+    private bool Scan(Queue<FlowControlWindow> starting)
     {
         var now = host.Clock.Now;
-        for (var turns = _starting.Count; turns > 0; turns--)
+        for (var turns = starting.Count; turns > 0; turns--)
         {
-            var window = _starting.Dequeue();
+            var window = starting.Dequeue();
             if (window.Starting is not { } subscription)
                 continue;
             var canProceed =
@@ -254,7 +264,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
             if (error is not null)
                 subscription.Stop(error);
             if (window.Starting is not null)
-                _starting.Enqueue(window);
+                starting.Enqueue(window);
             if (canProceed)
                 return true;
         }
@@ -331,11 +341,11 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
     {
         if (totals.Bytes > settings.MemoryBytes)
         {
-            foreach (
-                var stream in _streams
-                    .Values.OrderByDescending(s => s.Bytes)
-                    .TakeWhile(_ => totals.Bytes > settings.MemoryBytes * 3 / 4)
-            )
+            var largestFirst = _streams
+                .Values.GroupBy(s => s.User)
+                .OrderByDescending(ofUser => ofUser.Sum(s => s.Bytes))
+                .SelectMany(ofUser => ofUser.Where(s => s.Bytes > 0).OrderByDescending(s => s.Bytes));
+            foreach (var stream in largestFirst.TakeWhile(_ => totals.Bytes > settings.MemoryBytes * 3 / 4))
                 Abort(stream.Client, "too many events wait for the clients of this store (tikv.store.max-feeds-size)");
         }
 

@@ -20,7 +20,14 @@ internal sealed record FeedSettings(long MemoryBytes)
     /// <summary>The number of records after which a scan yields.</summary>
     public int SliceRecords { get; init; } = 2048;
 
-    public int MaxSubscriptions { get; init; } = 100_000;
+    /// <summary>The number of subscriptions with short keys. One user gets at most four fifths of them.</summary>
+    public int MaxSubscriptions { get; init; } = 125_000;
+
+    /// <summary>
+    /// The number of writes times subscriptions that one user may cause in a tick. More events would not fit into the
+    /// memory anyway. Further subscriptions end, and catch up later.
+    /// </summary>
+    public long MaxFanOut { get; init; } = Math.Max(MemoryBytes / FlowControlWindow.OverheadBytes, 100_000);
 
     /// <summary>
     /// How often subscriptions that are not prompt get resolved timestamps, and stalled regions are examined.

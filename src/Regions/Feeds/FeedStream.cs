@@ -1,3 +1,4 @@
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Cdcpb;
 
 namespace TiKvActors.Regions.Feeds;
@@ -5,6 +6,9 @@ namespace TiKvActors.Regions.Feeds;
 /// <summary>The other end of a <see cref="FeedStream"/>.</summary>
 internal interface IFeedClient
 {
+    /// <summary>Names the client's user; empty if the store can't tell users apart.</summary>
+    string User => "";
+
     /// <summary>Sends a message. The next one comes only after the hub was told that this one was sent.</summary>
     void Send(ChangeDataEvent message);
 
@@ -27,18 +31,20 @@ internal sealed class FeedStreamTotals
 }
 
 /// <summary>A client's stream. It serves its windows round-robin, with one message in flight at a time.</summary>
-internal sealed class FeedStream(IFeedClient client, FeedStreamTotals totals, FeedSettings settings)
+internal sealed class FeedStream(IFeedClient client, FeedUser user, FeedStreamTotals totals, FeedSettings settings)
 {
     private const int MaxWaitingWindows = 16;
 
-    private readonly Dictionary<(ulong RegionId, ulong RequestId), Subscription> _subscriptions = [];
-    private readonly Dictionary<ulong, FlowControlWindow> _windows = [];
+    private readonly SortedDictionary<(ulong RegionId, ulong RequestId), Subscription> _subscriptions = [];
+    private readonly Dictionary<ulong, FlowControlWindow> _windows = new(SeededHashComparer.Instance);
     private readonly Queue<FlowControlWindow> _turns = [];
     private readonly HashSet<FlowControlWindow> _inTurn = [];
     private long? _sendingBytes;
     private bool _hasSent;
 
     public IFeedClient Client => client;
+
+    public FeedUser User => user;
 
     /// <summary>The memory of the stream's events.</summary>
     public long Bytes { get; private set; }
@@ -65,12 +71,14 @@ internal sealed class FeedStream(IFeedClient client, FeedStreamTotals totals, Fe
     {
         _subscriptions.Add(subscription.Id, subscription);
         totals.Subscriptions++;
+        user.Weight += subscription.Weight;
     }
 
     public void Remove(Subscription subscription)
     {
         _subscriptions.Remove(subscription.Id);
         totals.Subscriptions--;
+        user.Weight -= subscription.Weight;
     }
 
     public void Count(long bytes)

@@ -11,7 +11,7 @@ namespace TiKvActors.Regions.Feeds;
 internal sealed class FlowControlWindow(ulong id, FeedStream stream, FeedSettings settings)
 {
     /// <summary>The memory of the objects of a row or an event, in addition to its keys and values.</summary>
-    private const int OverheadBytes = 160;
+    public const int OverheadBytes = 160;
 
     private readonly Dictionary<Subscription, LinkedListNode<Subscription>> _subscriptions = [];
     private readonly LinkedList<Subscription> _starting = [];
@@ -22,6 +22,8 @@ internal sealed class FlowControlWindow(ulong id, FeedStream stream, FeedSetting
     private long _unprocessedBytes;
 
     public ulong Id => id;
+
+    public FeedUser User => stream.User;
 
     public bool IsCongested => _backlogBytes > settings.MaxBacklogBytes;
 

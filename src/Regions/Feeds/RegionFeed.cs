@@ -27,6 +27,9 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
     private ulong? _resolvedAtLastCheck;
     private bool _hasEnded;
 
+    /// <summary>How often writes have found subscriptions that have ended and are not removed yet.</summary>
+    private int _endedFound;
+
     public Region Region { get; private set; } = region;
 
     public ReadProgress Progress => progress;
@@ -54,6 +57,7 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         _raw.RemoveAll(s => s.HasEnded);
         _transactional.RemoveAll(s => s.HasEnded);
         _hasEnded = false;
+        _endedFound = 0;
     }
 
     /// <returns>The error that ends the feed; null if it continues.</returns>
@@ -82,6 +86,8 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
                 PublishRaw(write, batch, reader);
             else if (write.Put is { } put && _transactional.All.Count > 0)
                 PublishCommit(put, batch, reader);
+            if (_endedFound > _raw.All.Count + _transactional.All.Count)
+                RemoveEnded();
         }
 
         return null;
@@ -119,6 +125,16 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         return isStalled;
     }
 
+    /// <returns>Whether the subscription takes the writes of the batch.</returns>
+    private bool Offer(Subscription subscription, AppliedBatch batch)
+    {
+        if (subscription.HasEnded)
+            _endedFound++;
+        else if (!subscription.User.TryFanOut())
+            subscription.Stop(FeedErrors.Congested(Region.Id));
+        return subscription.Lacks(batch);
+    }
+
     private void PublishCommit(PutRequest put, AppliedBatch batch, EventRowReader reader)
     {
         var commitTs = MvccKeys.TimestampOf(put.Key.Span);
@@ -133,7 +149,10 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         _rows.Clear();
         foreach (var subscription in _found)
         {
-            if (!subscription.Lacks(batch) || !subscription.Wants(commitTs))
+            if (!Offer(subscription, batch) || !subscription.Wants(commitTs))
+                continue;
+            // Only a faulty client commits that far back. It must not cause a gap in the whole cluster's log backup.
+            if (commitTs <= Region.GcSafePoint && commitTs <= subscription.ResolvedTs)
                 continue;
             if (commitTs <= Region.GcSafePoint)
                 subscription.Stop(FeedErrors.Collected(Region.GcSafePoint));
@@ -153,7 +172,7 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         _rows.Clear();
         foreach (var subscription in _found)
         {
-            if (!subscription.Lacks(batch))
+            if (!Offer(subscription, batch))
                 continue;
             if (!_rows.TryGetValue(subscription.RowOptions, out var row))
             {
@@ -173,7 +192,7 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
             var start = KeyRanges.MaxStart(range.StartKey, subscription.Start);
             var end = KeyRanges.MinEnd(range.EndKey, subscription.End);
             if (
-                subscription.Lacks(batch)
+                Offer(subscription, batch)
                 && subscription.TakesRanges
                 && (isRaw || subscription.Wants(range.CommitTs))
                 && (end.IsEmpty || KeyRanges.Compare(start, end) < 0)

@@ -20,6 +20,8 @@ internal sealed class Subscription(
     ByteString end
 ) : IKeyRange
 {
+    private const int BytesPerWeight = 512;
+
     private CatchUpScan? _scan;
 
     /// <summary>The rows that arrived during the scan. Null if there were too many.</summary>
@@ -34,6 +36,14 @@ internal sealed class Subscription(
     private ulong _begunAt = ulong.MaxValue;
 
     public RegionFeed Feed => feed;
+
+    public FeedUser User => window.User;
+
+    /// <summary>A subscription with long keys counts as several.</summary>
+    public int Weight { get; } = 1 + (request.CalculateSize() / BytesPerWeight);
+
+    /// <summary>The client needs no further changes up to this timestamp.</summary>
+    public ulong ResolvedTs => _resolved;
 
     public ByteString Start => start;
 

@@ -92,7 +92,7 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
     {
         try
         {
-            task.Request.Decide(snapshot, task.Region, clock);
+            task.Request.Decide(ForFewSteps(snapshot), task.Region, clock);
             return true;
         }
         catch (Exception)
@@ -102,13 +102,16 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
         }
     }
 
+    /// <summary>A key may have any number of records. A request that passes many of them is left to a reader.</summary>
+    private DeadlineSnapshot ForFewSteps(IDataSnapshot snapshot) => new(snapshot, deadline: TimeSpan.MinValue, clock);
+
     private bool HasMissed => Volatile.Read(ref _callsToSkip) > 0;
 
     private bool TryAnswer(ReadTask task, IDataSnapshot snapshot)
     {
         try
         {
-            ReadExecutor.Execute(task, snapshot, clock);
+            ReadExecutor.Execute(task, ForFewSteps(snapshot), clock);
             return true;
         }
         catch (Exception)

@@ -467,7 +467,7 @@ internal sealed class PeerReads(
 
         public override ulong ReadTs => readTs;
 
-        public override bool Covers(ByteString key) => true;
+        public override bool MayReadAny(SortedKeys keys) => true;
 
         public override void Succeed(ulong readIndex) =>
             throw new InvalidOperationException("a replica is answered with a message");

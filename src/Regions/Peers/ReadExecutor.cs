@@ -19,7 +19,12 @@ internal static class ReadExecutor
     {
         try
         {
-            Execute(task, snapshot, clock);
+            Execute(task, new DeadlineSnapshot(snapshot, task.Request.Deadline, clock), clock);
+            return null;
+        }
+        catch (ReadDeadlineException)
+        {
+            task.Request.Fail(RegionErrors.DeadlineExceeded());
             return null;
         }
         catch (Exception e)
@@ -91,8 +96,12 @@ internal static class ReadExecutor
     {
         try
         {
-            task.Request.Decide(snapshot, task.Region, clock);
+            task.Request.Decide(new DeadlineSnapshot(snapshot, task.Request.Deadline, clock), task.Region, clock);
             return null;
+        }
+        catch (ReadDeadlineException e)
+        {
+            return e;
         }
         catch (Exception e)
         {

@@ -90,7 +90,9 @@ internal sealed class CommitTsCalculator(PeerConfig config, WriteTimestampCache 
     {
         if (_asyncCommits.Count == 0 || read.ReadTs is 0 or ulong.MaxValue)
             return [];
-        return _asyncCommits.Where(c => c.Value <= read.ReadTs && c.Key.Keys.Any(read.Covers)).Select(c => c.Key);
+        return _asyncCommits
+            .Where(c => c.Value <= read.ReadTs && read.MayReadAny(new SortedKeys(c.Key.Keys)))
+            .Select(c => c.Key);
     }
 
     /// <summary>

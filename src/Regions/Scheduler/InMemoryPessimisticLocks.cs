@@ -3,6 +3,7 @@ using Google.Protobuf;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftCmdpb;
+using TiKvActors.Protocol.Routing;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Mvcc;
 using TiKvActors.Storage.Resources;
@@ -16,26 +17,24 @@ namespace TiKvActors.Regions.Scheduler;
 /// </summary>
 internal sealed class InMemoryPessimisticLocks(PeerConfig config, MemoryQuota quota)
 {
-    /// <summary>The estimated memory of a lock besides its keys.</summary>
-    private const int LockOverheadBytes = 200;
-
     private static readonly string _lockFamily = ColumnFamilies.NameOf(ColumnFamily.Lock);
-    private static readonly ImmutableDictionary<ByteString, LockRecord> _noLocks = [];
+    private static readonly ImmutableSortedDictionary<ByteString, LockRecord> _noLocks =
+        ImmutableSortedDictionary.Create<ByteString, LockRecord>(ByteStringComparer.Instance);
 
     /// <summary>
     /// The dictionary is replaced, never modified: readers on other threads continue with the one that they were given.
     /// </summary>
-    private ImmutableDictionary<ByteString, LockRecord> _locks = _noLocks;
+    private ImmutableSortedDictionary<ByteString, LockRecord> _locks = _noLocks;
     private ulong _term;
     private long _bytes;
 
     /// <summary>The locks that were in memory at the last check for long-lasting locks.</summary>
-    private ImmutableDictionary<ByteString, LockRecord> _atLastCheck = _noLocks;
+    private ImmutableSortedDictionary<ByteString, LockRecord> _atLastCheck = _noLocks;
     private int _ticksSinceCheck;
 
     public bool IsEmpty => _locks.IsEmpty;
 
-    public ImmutableDictionary<ByteString, LockRecord> In(ulong term)
+    public ImmutableSortedDictionary<ByteString, LockRecord> In(ulong term)
     {
         if (_term != term)
             Clear(term);
@@ -57,18 +56,19 @@ internal sealed class InMemoryPessimisticLocks(PeerConfig config, MemoryQuota qu
             if (replaced is null && !isNew)
                 return false;
             bytes += BytesOf(key, held) - (replaced is null ? 0 : BytesOf(key, replaced));
+            if (_bytes + bytes > config.MaxLockBytes)
+                return false;
             locks[key] = held;
         }
 
-        if (_bytes + bytes > config.MaxLockBytes || !quota.TryTake(bytes))
+        if (!quota.TryTake(bytes))
             return false;
         _bytes += bytes;
         _locks = locks.ToImmutable();
         return true;
     }
 
-    private static long BytesOf(ByteString key, LockRecord held) =>
-        key.Length + held.Primary.Length + LockOverheadBytes;
+    private static long BytesOf(ByteString key, LockRecord held) => key.Length + held.MemoryBytes;
 
     /// <summary>Returns the keys whose locks the mutations replace or delete once they are applied.</summary>
     public IReadOnlyList<ByteString> ReplacedBy(IReadOnlyList<Request> mutations, ulong term)

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Regions.Scheduler;
@@ -11,7 +12,7 @@ namespace TiKvActors.Regions.Scheduler;
 internal sealed class Latches<T>
     where T : class
 {
-    private readonly Dictionary<ByteString, LinkedList<Holder>> _queues = [];
+    private readonly Dictionary<ByteString, LinkedList<Holder>> _queues = new(SeededHashComparer.Instance);
     private readonly Dictionary<T, Holder> _holders = new(ReferenceEqualityComparer.Instance);
     private readonly List<Holder> _rangeHolders = [];
 
@@ -19,9 +20,9 @@ internal sealed class Latches<T>
 
     public bool IsHeld(ByteString key) => _queues.ContainsKey(key);
 
-    public bool IsHeld(LatchRange range) =>
-        _rangeHolders.Any(h => h.Overlaps(range)) || _queues.Keys.Any(range.Contains);
+    public bool IsHeld(LatchRange range) => _holders.Values.Any(holder => holder.Overlaps(range));
 
+    /// <param name="keys">Ascending and without duplicates.</param>
     /// <param name="isNext">
     /// True to go before all holders that wait. This takes effect only if the owner needs a single key and no ranges
     /// are held: overtaking in several queues could cause a deadlock.
@@ -31,15 +32,15 @@ internal sealed class Latches<T>
     /// </returns>
     public bool Acquire(
         T owner,
-        IEnumerable<ByteString> keys,
+        IReadOnlyList<ByteString> keys,
         IReadOnlyList<LatchRange>? ranges = null,
         bool isNext = false
     )
     {
-        var holder = new Holder(owner, keys.ToHashSet(), ranges ?? []);
+        var holder = new Holder(owner, keys, ranges ?? []);
         foreach (var earlier in _rangeHolders)
         {
-            if (holder.Keys.Any(earlier.Contains) || holder.Ranges.Any(earlier.Overlaps))
+            if (earlier.Ranges.Any(holder.Overlaps) || holder.Ranges.Any(earlier.Overlaps))
                 holder.WaitFor(earlier);
         }
 
@@ -47,7 +48,7 @@ internal sealed class Latches<T>
         {
             foreach (var earlier in _holders.Values)
             {
-                if (earlier.Ranges.Count == 0 && earlier.Keys.Any(holder.Contains))
+                if (earlier.Ranges.Count == 0 && holder.Ranges.Any(earlier.Overlaps))
                     holder.WaitFor(earlier);
             }
 
@@ -114,11 +115,11 @@ internal sealed class Latches<T>
         return owners;
     }
 
-    private sealed class Holder(T owner, HashSet<ByteString> keys, IReadOnlyList<LatchRange> ranges)
+    private sealed class Holder(T owner, IReadOnlyList<ByteString> keys, IReadOnlyList<LatchRange> ranges)
     {
         public T Owner { get; } = owner;
 
-        public HashSet<ByteString> Keys { get; } = keys;
+        public IReadOnlyList<ByteString> Keys { get; } = keys;
 
         public IReadOnlyList<LatchRange> Ranges { get; } = ranges;
 
@@ -130,9 +131,8 @@ internal sealed class Latches<T>
         /// </summary>
         public int Waiting { get; set; }
 
-        public bool Contains(ByteString key) => Ranges.Any(r => r.Contains(key));
-
-        public bool Overlaps(LatchRange range) => Keys.Any(range.Contains) || Ranges.Any(range.Overlaps);
+        public bool Overlaps(LatchRange range) =>
+            new SortedKeys(Keys).AnyIn(range.Start, range.End) || Ranges.Any(range.Overlaps);
 
         public void WaitFor(Holder earlier)
         {
@@ -145,7 +145,5 @@ internal sealed class Latches<T>
 /// <param name="End">Exclusive; empty: to the end of all keys.</param>
 internal readonly record struct LatchRange(ByteString Start, ByteString End)
 {
-    public bool Contains(ByteString key) => RegionKeys.Contains(Start.Span, End.Span, key.Span);
-
     public bool Overlaps(LatchRange other) => KeyRanges.Overlaps(Start, End, other.Start, other.End);
 }

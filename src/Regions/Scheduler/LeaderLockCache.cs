@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Raft;
 using TiKvActors.Storage.Mvcc;
 
@@ -10,9 +11,10 @@ namespace TiKvActors.Regions.Scheduler;
 /// </summary>
 internal sealed class LeaderLockCache
 {
-    private const int MaxLocks = 4096;
+    private const int MaxBytes = 2 << 20;
 
-    private readonly Dictionary<ByteString, LockRecord> _locks = [];
+    private readonly Dictionary<ByteString, LockRecord> _locks = new(SeededHashComparer.Instance);
+    private long _bytes;
     private bool _isComplete;
 
     /// <summary>False if there is nothing to <see cref="Clear"/>.</summary>
@@ -22,6 +24,7 @@ internal sealed class LeaderLockCache
     public void Clear()
     {
         _locks.Clear();
+        _bytes = 0;
         _isComplete = false;
     }
 
@@ -32,11 +35,24 @@ internal sealed class LeaderLockCache
     public void Record(LatchedDecision.Write written)
     {
         foreach (var key in written.Unlocked)
-            _locks.Remove(key);
-        foreach (var taken in written.Locked)
-            _locks[taken.Key] = taken.Lock;
-        if (_locks.Count > MaxLocks)
-            Clear();
+            Remove(key);
+        foreach (var (key, held, _) in written.Locked)
+        {
+            Remove(key);
+            _locks.Add(key, held);
+            _bytes += key.Length + held.MemoryBytes;
+            if (_bytes > MaxBytes)
+            {
+                Clear();
+                return;
+            }
+        }
+    }
+
+    private void Remove(ByteString key)
+    {
+        if (_locks.Remove(key, out var held))
+            _bytes -= key.Length + held.MemoryBytes;
     }
 
     /// <param name="inRows">

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Regions.Scheduler;
 
@@ -9,7 +10,7 @@ namespace TiKvActors.Regions.Scheduler;
 /// </summary>
 internal sealed class LockWaitQueues
 {
-    private readonly Dictionary<ByteString, SortedSet<LockWaiter>> _byKey = [];
+    private readonly Dictionary<ByteString, SortedSet<LockWaiter>> _byKey = new(SeededHashComparer.Instance);
     private readonly Dictionary<LatchedRequest, LockWaiter> _waits = new(ReferenceEqualityComparer.Instance);
     private long _lastNumber;
 

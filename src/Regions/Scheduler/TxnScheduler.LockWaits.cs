@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions.Monitoring;
 
@@ -21,7 +22,7 @@ internal sealed partial class TxnScheduler
     /// Keys that a client was told to request again, with the number of ticks after which the next request is woken,
     /// because the client may not come back.
     /// </summary>
-    private readonly Dictionary<ByteString, int> _awaitingRetry = [];
+    private readonly Dictionary<ByteString, int> _awaitingRetry = new(SeededHashComparer.Instance);
 
     public IReadOnlyCollection<LockWaiter> WaitsForLocks => _lockWaits.All;
 
@@ -132,7 +133,7 @@ internal sealed partial class TxnScheduler
     }
 
     /// <param name="startTs">The start timestamp of a transaction; 0 for none.</param>
-    private void EndWaitsOf(ulong startTs, IReadOnlyList<ByteString> keys)
+    private void EndWaitsOf(ulong startTs, SortedKeys keys)
     {
         if (startTs == 0 || _lockWaits.Count == 0)
             return;

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
@@ -8,6 +9,7 @@ using TiKvActors.Protocol.Rows;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Monitoring;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Transactions.Commands;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Mvcc;
 
@@ -139,7 +141,7 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
             return;
         }
 
-        EndWaitsOf(request.ReleasingStartTs, request.Keys);
+        EndWaitsOf(request.ReleasingStartTs, new SortedKeys(request.Keys));
         var highestReadTs = _timestamps.HighestReadTs(region.Term, now);
         if (highestReadTs is null)
         {
@@ -431,14 +433,14 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
 
         if (write is RangeDeletionRequest rangeDeletion)
         {
-            if (_latches.Acquire(write, keys, ranges))
+            if (_latches.Acquire(write, [], ranges))
                 AwaitTimestamp(rangeDeletion);
             return true;
         }
 
         if (mustWait)
             write.Timeline?.Enter(RequestStage.Latch);
-        return mustWait && !_latches.Acquire(write, keys, ranges);
+        return mustWait && !_latches.Acquire(write, RequestKeys.Sorted([.. keys]), ranges);
     }
 
     /// <summary>True while a range deletion has its latches, and is not applied.</summary>
@@ -603,7 +605,7 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
             return;
         region.ProposeOpenBatch();
         // Skip locks that an entry in the log already replaces or deletes: writing them again would undo that.
-        var ended = _latched.Values.SelectMany(l => l.Replaced).ToHashSet();
+        var ended = _latched.Values.SelectMany(l => l.Replaced).ToHashSet(SeededHashComparer.Instance);
         var left = locks.Where(l => !ended.Contains(l.Key)).ToList();
         if (left.Count == 0)
             return;

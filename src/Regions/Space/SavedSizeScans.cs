@@ -12,11 +12,17 @@ namespace TiKvActors.Regions.Space;
 internal static class SavedSizeScans
 {
     /// <summary>Returns an upper bound of a region's size; null if it has no recent size scan.</summary>
-    public static RangeSize? FindSize(DataEngine engine, Region region)
+    public static RangeSize? FindSize(DataEngine engine, Region region) => FindRecent(engine, region)?.MaxSize;
+
+    /// <summary>Returns a region's <see cref="SizeScanResult.RowsOfPart"/>; null if it has no recent size scan.</summary>
+    public static long? FindRowsOfPart(DataEngine engine, Region region) =>
+        FindRecent(engine, region)?.SizeScan?.RowsOfPart;
+
+    private static SpaceRange? FindRecent(DataEngine engine, Region region)
     {
         var range = new SpaceRange(region.Id, region.RegionEpoch.Version, region.StartKey, region.EndKey, isNew: false);
         Restore(engine, range);
-        return range.HasChangedMuch ? null : range.MaxSize;
+        return range.HasChangedMuch ? null : range;
     }
 
     /// <summary>

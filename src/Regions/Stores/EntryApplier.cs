@@ -177,7 +177,7 @@ internal sealed class EntryApplier<TPeer>(
     {
         if (!_regions.TryGetValue(regionId, out var region) || region.HasFailed || region.Applier.IsRemoved)
             return null;
-        if (region.Applier.Locks is null && !TryFindLocks(region))
+        if (region.Applier.Locks is null or { IsOutdated: true } && !TryFindLocks(region))
             return null;
         if (region.Applier.Locks is not { HasForeignRows: false } locks)
             return null;
@@ -202,8 +202,7 @@ internal sealed class EntryApplier<TPeer>(
             var locks = new LockTable();
             using var snapshot = engine.NewSnapshot();
             using var cursor = snapshot.OpenCursor(ColumnFamily.Lock, range.StartKey.Span, range.EndKey.Span);
-            for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
-                locks.Put(ByteString.CopyFrom(cursor.Key), cursor.Value);
+            locks.Load(cursor);
             region.Applier.Locks = locks;
             return true;
         }

@@ -2,6 +2,7 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Transactions.Commands;
+using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Regions.Stores;
 
@@ -10,11 +11,17 @@ namespace TiKvActors.Regions.Stores;
 /// docs/internals/architecture.md. Has no clock; not thread-safe.
 /// </summary>
 /// <param name="readState">Returns the stored state of a region; null if it can't be read.</param>
+/// <param name="readRowsOfPart">Returns a region's <see cref="SizeScanResult.RowsOfPart"/>; null if unknown.</param>
 /// <param name="minWalks">The number of regions that are collected at a time while that is enough.</param>
-internal sealed class GcSchedule(LeadershipTable leaderships, Func<ulong, RaftApplyState?> readState, int minWalks)
+internal sealed class GcSchedule(
+    LeadershipTable leaderships,
+    Func<ulong, RaftApplyState?> readState,
+    Func<ulong, long?> readRowsOfPart,
+    int minWalks
+)
 {
-    /// <summary>A region is worth reading if one in this many of its rows may be garbage.</summary>
-    private const int RowsPerGarbage = 16;
+    /// <summary>A region is worth reading if one in this many of its rows, or of its bytes, may be garbage.</summary>
+    private const int GarbageRatio = 16;
 
     /// <summary>A region with this few rows is cheap to scan, so any garbage triggers GC.</summary>
     private const int FewRows = 10_000;
@@ -137,8 +144,11 @@ internal sealed class GcSchedule(LeadershipTable leaderships, Func<ulong, RaftAp
                 continue;
             var stats = MvccStatsUpdates.Of(state);
             var garbage = stats.GarbageAt(safePoint);
-            var isCheap = rows <= FewRows || rows <= garbage * RowsPerGarbage;
-            if (garbage == 0 || !(isCheap || isDiskFull || IsOverdue(stats, safePoint)))
+            var isCheap = rows <= FewRows || rows <= garbage * GarbageRatio;
+            if (
+                garbage == 0
+                || !(isCheap || isDiskFull || IsOverdue(stats, safePoint) || MayBeLarge(leadership.RegionId, garbage))
+            )
                 continue;
             backlog += Math.Min(garbage, rows);
             if (!_walks.ContainsKey(leadership.RegionId))
@@ -146,6 +156,13 @@ internal sealed class GcSchedule(LeadershipTable leaderships, Func<ulong, RaftAp
         }
         return backlog;
     }
+
+    /// <summary>
+    /// Returns whether the garbage is worth collecting if it consists of the region's largest rows. Nobody knows that
+    /// without reading them. A region has no recent size scan only while much of it changes.
+    /// </summary>
+    private bool MayBeLarge(ulong regionId, long garbage) =>
+        readRowsOfPart(regionId) is not { } rows || garbage * GarbageRatio >= rows * SizeScanResult.Parts;
 
     private static bool IsOverdue(MvccStats stats, ulong safePoint) =>
         TimestampLayout.Physical((long)(safePoint - stats.OldestTs)) >= _maxDelay.TotalMilliseconds;

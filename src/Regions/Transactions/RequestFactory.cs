@@ -197,6 +197,9 @@ internal sealed class RequestFactory(
             ]
     ).ToFrozenDictionary(served => served.Message);
 
+    /// <summary>The types of all requests that a region serves.</summary>
+    public static IReadOnlyList<Type> Served => _all.Keys;
+
     private static Handler Of<T>(
         KeyKind keys,
         Func<T, APIVersion, string?> check,
@@ -297,14 +300,22 @@ internal sealed class RequestFactory(
         var timestamp = (message, request) switch
         {
             (PrewriteRequest m, _) => Math.Max(m.StartVersion, Math.Max(m.ForUpdateTs, m.MinCommitTs)),
-            (PessimisticLockRequest m, _) => Math.Max(m.StartVersion, m.ForUpdateTs),
+            (PessimisticLockRequest m, _) => Math.Max(m.StartVersion, Math.Max(m.ForUpdateTs, m.MinCommitTs)),
+            (CommitRequest m, _) => m.CommitVersion,
             (ImportRowsRequest m, _) => m.CommitTs,
             (FenceRegionRequest m, _) => m.Fence.ImportId,
             (_, LatchedRequest latched) => latched.ReadTs,
             (_, ReadRequest read) => read.ReadTs,
             _ => 0ul,
         };
-        if (timestamp == ulong.MaxValue || pdTime.Milliseconds is not { } now)
+        return CheckTimestamp(timestamp, pdTime.Milliseconds);
+    }
+
+    /// <param name="pdMilliseconds">PD's time as the store knows it; null if it doesn't.</param>
+    /// <returns>Why the timestamp is too far in the future; null if it is not.</returns>
+    public static string? CheckTimestamp(ulong timestamp, long? pdMilliseconds)
+    {
+        if (timestamp == ulong.MaxValue || pdMilliseconds is not { } now)
             return null;
         var ahead = TimestampLayout.Physical((long)Math.Min(timestamp, long.MaxValue)) - now;
         return ahead < MaxMillisecondsAhead
@@ -416,7 +427,7 @@ internal sealed class RequestFactory(
                         ? RegionKeys.FromRawRequestKey(mode, k)
                         : UnsafeByteOperations.UnsafeWrap(Memcomparable.Encode(k.Span))
                 )
-                .Distinct()
+                .Distinct(SeededHashComparer.Instance)
                 .Order(Comparer<ByteString>.Create(KeyRanges.Compare)),
         ];
 }

@@ -28,6 +28,10 @@ internal sealed record LockRecord
     private const int MaxFixedBytes = 384;
     private const int MaxStackBytes = 1024;
 
+    // The estimated memory of the objects of a lock, and of each secondary key.
+    private const int ObjectBytes = 200;
+    private const int KeyObjectBytes = 64;
+
     public LockRecord() { }
 
     [SetsRequiredMembers]
@@ -132,9 +136,13 @@ internal sealed record LockRecord
     /// </summary>
     public bool RefusesPushes { get; init; }
 
+    /// <summary>The estimated memory of the lock.</summary>
+    public int MemoryBytes =>
+        ObjectBytes + MaxVariableBytes() + (ShortValue?.Length ?? 0) + (Secondaries.Count * KeyObjectBytes);
+
     public byte[] Encode()
     {
-        var maxBytes = MaxBytes();
+        var maxBytes = MaxFixedBytes + MaxVariableBytes();
         var to = new RecordWriter(maxBytes <= MaxStackBytes ? stackalloc byte[MaxStackBytes] : new byte[maxBytes]);
         to.WriteByte((byte)Kind);
         to.WriteCompact(Primary);
@@ -174,7 +182,10 @@ internal sealed record LockRecord
         return new LockRecord(ref from);
     }
 
-    /// <summary>Returns the description of the lock for a response to a client.</summary>
+    /// <summary>
+    /// Returns the description of the lock for a response to a client. It omits the secondaries, which may be long:
+    /// clients get them with the status of the transaction.
+    /// </summary>
     public LockInfo ToLockInfo(ByteString userKey) =>
         new()
         {
@@ -187,7 +198,6 @@ internal sealed record LockRecord
             LockForUpdateTs = ForUpdateTs,
             UseAsyncCommit = UseAsyncCommit,
             MinCommitTs = MinCommitTs,
-            Secondaries = { Secondaries },
         };
 
     /// <inheritdoc cref="ToLockInfo(ByteString)"/>
@@ -203,9 +213,9 @@ internal sealed record LockRecord
             _ => Op.PessimisticLock,
         };
 
-    private int MaxBytes()
+    private int MaxVariableBytes()
     {
-        var bytes = MaxFixedBytes + Primary.Length + (RollbackTs.Count * sizeof(ulong));
+        var bytes = Primary.Length + (RollbackTs.Count * sizeof(ulong));
         for (var i = 0; i < Secondaries.Count; i++)
             bytes += Varint.MaxBytes + Secondaries[i].Length;
         return bytes;

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 
@@ -42,9 +43,9 @@ internal sealed class ReadView
         Isolation = context?.IsolationLevel ?? IsolationLevel.Si;
         _isStale = context?.StaleRead == true;
         if (context is { ResolvedLocks.Count: > 0 })
-            _resolved = [.. context.ResolvedLocks];
+            _resolved = context.ResolvedLocks.ToHashSet(SeededHashComparer.Instance);
         if (context is { CommittedLocks.Count: > 0 } && !needsCommitTs)
-            _committed = [.. context.CommittedLocks];
+            _committed = context.CommittedLocks.ToHashSet(SeededHashComparer.Instance);
     }
 
     public ulong Timestamp { get; }

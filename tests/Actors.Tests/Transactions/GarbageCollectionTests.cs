@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Text;
 using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Client;
@@ -238,6 +239,40 @@ public sealed class GarbageCollectionTests
         await tikv.Admin.Gc.AdvanceTxnSafePointAsync(await tikv.Admin.GetTimestampAsync());
         await Eventually.TrueAsync(() => cluster.Running.Sum(TalliedVersions) == 0, "no replica counts old versions");
         Assert.All(cluster.Running, node => Assert.Equal(Keys, Count(node, ColumnFamily.Write)));
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Space_of_a_few_large_values_among_many_small_ones_is_returned()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            nodes: 1,
+            $"{ByHand}\ntikv.internal.disk.reclaim-interval = 200ms"
+        );
+        await using var tikv = await ActorClient.ConnectAsync(EndpointsOf(cluster));
+        var engine = cluster.Node(1).Tikv.Engines!.Data;
+        await ForEachAsync(20_000, (transaction, key) => transaction.PutAsync(key, "small"));
+        await ForEachAsync(100, (transaction, key) =>
+            transaction.PutAsync(key, RandomNumberGenerator.GetBytes(200_000))
+        );
+        await tikv.Admin.Gc.AdvanceTxnSafePointAsync(await tikv.Admin.GetTimestampAsync());
+        await VersionsAreLeftAsync(cluster, 20_000);
+        await Eventually.TrueAsync(
+            () => TalliedVersions(cluster.Node(1)) < 100 && engine.Files.TableBytes > 15 << 20,
+            "the values are in files"
+        );
+
+        await ForEachAsync(100, (transaction, key) => transaction.DeleteAsync(key));
+        await tikv.Admin.Gc.AdvanceTxnSafePointAsync(await tikv.Admin.GetTimestampAsync());
+
+        await Eventually.TrueAsync(() => engine.Files.TableBytes < 2 << 20, "the files have shrunk");
+
+        Task ForEachAsync(int keys, Func<ITransaction, byte[], Task> change) =>
+            tikv.Transactions.RunAsync(async transaction =>
+            {
+                for (var i = 0; i < keys; i++)
+                    await change(transaction, Key(i));
+            });
     }
 
     private static long TalliedVersions(TestNode node)

@@ -111,6 +111,20 @@ public sealed class StoreAuthorizerTests : IStoreAuthorizerHost
     }
 
     [Fact]
+    public void Writer_cannot_commit_in_the_far_future_by_resolving_a_lock()
+    {
+        var request = new ResolveLockRequest
+        {
+            Keys = { _key },
+            StartVersion = 7,
+            CommitVersion = 8,
+        };
+        Assert.Null(Check("writer", request).Response);
+        request.CommitVersion = long.MaxValue;
+        Assert.Contains("ahead of PD's clock", $"{Check("writer", request).Response}", StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void Reader_cannot_make_a_store_treat_an_async_commit_as_undecided()
     {
         var request = new CheckTxnStatusRequest

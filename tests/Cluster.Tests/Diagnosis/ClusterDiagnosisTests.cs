@@ -425,6 +425,13 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void Failing_garbage_collection_is_a_warning()
+    {
+        _report.GcProblem = "the locks of region 7 cannot be resolved";
+        Assert.EndsWith(_report.GcProblem, Single(Severity.Warning, "pd").Problem, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void Nodes_that_hold_an_upgrade_back_are_named()
     {
         _report.Cluster.Versions = new ClusterVersionStatus

@@ -52,7 +52,7 @@ public class LeaderLockCacheTests
     {
         _locks.Compare(inRows: 0);
         _locks.Record(
-            Write(locked: [.. Enumerable.Range(0, 5000).Select(i => (ByteString.CopyFromUtf8($"{i}"), Lock(7)))])
+            Write(locked: [.. Enumerable.Range(0, 20_000).Select(i => (ByteString.CopyFromUtf8($"{i}"), Lock(7)))])
         );
         Assert.False(_locks.IsInUse);
     }

@@ -15,6 +15,7 @@ using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Tests.Liveness;
 using TiKvActors.Regions.Tests.Meta;
+using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
 using PeerMachine = TiKvActors.Regions.Peers.Peer;
 using Region = TiKvActors.Protocol.Metapb.Region;
@@ -39,7 +40,8 @@ internal sealed class PeerCluster
         int stores,
         Func<PeerConfig, PeerConfig>? configure = null,
         ulong regionId = 1,
-        Func<SharedPeerResources, SharedPeerResources>? resources = null
+        Func<SharedPeerResources, SharedPeerResources>? resources = null,
+        KeyRange? range = null
     )
     {
         _configure = configure ?? (c => c);
@@ -51,6 +53,8 @@ internal sealed class PeerCluster
         var region = new Region
         {
             Id = regionId,
+            StartKey = range?.StartKey ?? ByteString.Empty,
+            EndKey = range?.EndKey ?? ByteString.Empty,
             RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
         };
         for (var i = 1; i <= stores; i++)
@@ -298,6 +302,11 @@ internal sealed class PeerCluster
 
         public MemoryJournal Journal { get; }
 
+        /// <summary>
+        /// If set, the rows are in this engine, and the replica serves real requests. A split starts no peers.
+        /// </summary>
+        public (DataEngine Engine, MonotonicClock Clock)? Real { get; set; }
+
         public bool IsDestroyed { get; private set; }
 
         /// <summary>If true, committed entries are handed out, but not applied.</summary>
@@ -358,14 +367,10 @@ internal sealed class PeerCluster
                 _held.Enqueue(output.Apply);
             if (AppliesOnlyIfAwaited)
                 HoldApply = !output.AwaitsApplication;
-            foreach (var read in output.Reads)
-                ((TestRead)read.Request).Serve(Memory);
-            foreach (var decision in output.Decisions)
-            {
-                ((TestDecision)decision.Request).Decide(Memory, decision.Region);
-                Peer.Requests.Scheduler.Decided(decision.Request, _cluster.Now);
-            }
-
+            if (Real is var (engine, clock))
+                ReadEngine(output, engine, clock);
+            else
+                ReadMemory(output);
             foreach (var reply in output.Replies)
                 reply.Deliver();
             if (output.Transactions is { } transactions)
@@ -432,6 +437,33 @@ internal sealed class PeerCluster
             return true;
         }
 
+        private void ReadMemory(PeerOutput output)
+        {
+            foreach (var read in output.Reads)
+                ((TestRead)read.Request).Serve(Memory);
+            foreach (var decision in output.Decisions)
+            {
+                ((TestDecision)decision.Request).Decide(Memory, decision.Region);
+                Peer.Requests.Scheduler.Decided(decision.Request, _cluster.Now);
+            }
+        }
+
+        private void ReadEngine(PeerOutput output, DataEngine engine, MonotonicClock clock)
+        {
+            using var snapshot = engine.NewSnapshot();
+            foreach (var read in output.Reads)
+            {
+                do ReadExecutor.Execute(read, snapshot, clock);
+                while (read.Request.HasNextSlice);
+            }
+
+            foreach (var decision in output.Decisions)
+            {
+                decision.Request.Decide(snapshot, decision.Region, clock);
+                Peer.Requests.Scheduler.Decided(decision.Request, _cluster.Now);
+            }
+        }
+
         private void ReportLockWaits(TxnSchedulerOutput output)
         {
             var cycles = _cluster.Deadlocks.Report(
@@ -468,8 +500,11 @@ internal sealed class PeerCluster
         private void Apply(IReadOnlyList<Entry> entries)
         {
             var effects = new List<ApplyEffect>();
-            _applier!.Apply(entries, Memory, effects);
-            _applier.WriteApplied(Memory);
+            using var rows = Real is null ? null : new EngineBatch(Real.Value.Engine);
+            var batch = rows ?? (IApplyBatch)Memory;
+            _applier!.Apply(entries, batch, effects);
+            _applier.WriteApplied(batch);
+            Real?.Engine.Write((DataBatch)rows!.Writes);
             Peer.Applied(_applier.AppliedIndex, effects, _applier.LockCount, _cluster.Now);
         }
 
@@ -538,7 +573,7 @@ internal sealed class PeerCluster
 
         private void StartCreated(SplitResult split)
         {
-            foreach (var region in split.Created)
+            foreach (var region in Real is null ? split.Created : [])
             {
                 var self = region.Peers.Single(p => p.StoreId == StoreId);
                 var replica = _cluster._replicas[(StoreId, region.Id)] = new Replica(

@@ -15,9 +15,11 @@ public sealed class GcScheduleTests
     private readonly StoreCounters _store = new();
     private readonly Dictionary<ulong, RaftApplyState> _states = [];
     private readonly GcSchedule _schedule;
+    private long? _rowsOfPart = Large / SizeScanResult.Parts;
     private int _reads;
 
-    public GcScheduleTests() => _schedule = new GcSchedule(_store.Leaderships, ReadState, minWalks: 1);
+    public GcScheduleTests() =>
+        _schedule = new GcSchedule(_store.Leaderships, ReadState, _ => _rowsOfPart, minWalks: 1);
 
     [Theory]
     [InlineData(100, 0, 5_000, false)]
@@ -36,6 +38,17 @@ public sealed class GcScheduleTests
     {
         Lead(1, rows, versions);
         Assert.Equal(isRead, Begin(minute) is not null);
+    }
+
+    [Theory]
+    [InlineData(64L, 31, false)]
+    [InlineData(64L, 32, true)]
+    [InlineData(null, 1, true)]
+    public void Few_versions_are_collected_if_they_may_be_large(long? rowsOfPart, long versions, bool isRead)
+    {
+        _rowsOfPart = rowsOfPart;
+        Lead(1, rows: 41_000, versions);
+        Assert.Equal(isRead, Begin(20) is not null);
     }
 
     [Fact]

@@ -119,7 +119,7 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         Assert.Null(read.CheckKeys(new Region { StartKey = RegionKey(10), EndKey = RegionKey(40) }));
         Assert.NotNull(read.CheckKeys(new Region { StartKey = RegionKey(11) }));
         Assert.NotNull(read.CheckKeys(new Region { EndKey = RegionKey(39) }));
-        Assert.Equal([10, 39], new[] { 9, 10, 39, 40 }.Where(id => read.Covers(RegionKey(id))));
+        Assert.Equal([10, 39], new[] { 9, 10, 39, 40 }.Where(id => read.MayReadAny(new([RegionKey(id)]))));
     }
 
     [Fact]

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using TiKvActors.Backup.Format;
 using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol;
@@ -26,6 +27,10 @@ internal sealed class PagedRowReader(
     private static readonly TimeSpan _expiryMargin = TimeSpan.FromMinutes(2);
 
     private readonly BypassedLocks _passed = new();
+
+    /// <summary>Runs while the reader is stuck at a lock.</summary>
+    private readonly Stopwatch _blocked = new();
+
     private ulong _snapshotId;
     private bool _continues;
 
@@ -88,10 +93,15 @@ internal sealed class PagedRowReader(
             if (page.Error is { } error)
                 throw KeyErrorConverter.ToException(error, call, cluster.Connection.TxnKeys);
             if (page.Locks.Count > 0)
-                await cluster.Locks.ResolveForReadAsync(call, page.Locks, template.Version, _passed);
+                await ResolveAsync(call, page);
             // Waiting for the same lock again counts against the timeout of the same call.
             if (page.Locks.Count > 0 && page.EndKey == rest.Start)
+            {
+                _blocked.Start();
                 continue;
+            }
+
+            _blocked.Stop();
             if (!page.SnapshotLost)
             {
                 Rest = rest.After(page.EndKey);
@@ -100,6 +110,15 @@ internal sealed class PagedRowReader(
             return page;
         }
     }
+
+    /// <summary>
+    /// Most transactions let a reader pass, or end soon. A backup aborts the others before its call times out: otherwise
+    /// one lock in one keyspace would prevent all backups of the cluster.
+    /// </summary>
+    private Task ResolveAsync(Call call, ExportRowsResponse page) =>
+        followers is not null && _blocked.IsRunning && _blocked.Elapsed > cluster.Timeout / 2
+            ? cluster.Locks.AbortAsync(call, page.Locks)
+            : cluster.Locks.ResolveForReadAsync(call, page.Locks, template.Version, _passed);
 
     private ExportRowsRequest NewRequest(RegionRouter router, RowRange rest)
     {

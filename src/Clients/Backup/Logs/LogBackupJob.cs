@@ -47,6 +47,9 @@ internal sealed class LogBackupJob(
     /// </summary>
     private TimeSpan Period => TimeSpan.FromTicks(Math.Min(_keepFor.Ticks / 4, TimeSpan.TicksPerHour));
 
+    /// <summary>The interval of the <see cref="CheckpointUnblocker"/>.</summary>
+    public TimeSpan UnblockInterval { get; init; } = TimeSpan.FromMinutes(5);
+
     /// <summary>Runs until it is cancelled or fails.</summary>
     public async Task RunAsync(CancellationToken cancellation)
     {
@@ -56,6 +59,7 @@ internal sealed class LogBackupJob(
         {
             using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
             Task? keeping = null;
+            var unblocking = UnblockAsync(stop.Token);
             try
             {
                 await foreach (
@@ -82,7 +86,8 @@ internal sealed class LogBackupJob(
             finally
             {
                 await stop.CancelAsync();
-                await (keeping ?? Task.CompletedTask).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.WhenAll(keeping ?? Task.CompletedTask, unblocking)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 await _log.Rows.DeleteUnlistedAsync();
             }
         }
@@ -283,6 +288,11 @@ internal sealed class LogBackupJob(
             await Task.Delay(error.Length > 0 ? _retryInterval : Period, cancellation);
         }
     }
+
+    private Task UnblockAsync(CancellationToken cancellation) =>
+        _options.Keyspace is null && cluster.ApiVersion == APIVersion.V2
+            ? new CheckpointUnblocker(cluster, UnblockInterval).RunAsync(() => _progress.Checkpoint, cancellation)
+            : Task.CompletedTask;
 
     private void Report(Action<LogBackupProgress> change)
     {

@@ -69,6 +69,10 @@ internal sealed class LockResolver
         return inTheWay;
     }
 
+    /// <summary>Removes locks. Their transactions are rolled back unless they are committed, even if they are alive.</summary>
+    public Task AbortAsync(Call call, IReadOnlyList<LockInfo> locks) =>
+        _transactions.ClearAsync(new Requests(_cluster, call), locks, now: ulong.MaxValue);
+
     /// <summary>
     /// Records a lock as the reason of a failed attempt. If the call's time is over before the next attempt is
     /// answered, its exception names the lock.

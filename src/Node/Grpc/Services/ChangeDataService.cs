@@ -49,6 +49,8 @@ internal sealed class ChangeDataService(ActorBridge actors) : ChangeData.ChangeD
         private readonly CancellationTokenSource _aborted = new();
         private volatile bool _batchesResolved;
 
+        public string User => permit?.Caller.Title ?? "";
+
         public void Send(ChangeDataEvent message) => _messages.Writer.TryWrite(message);
 
         public void Abort(string reason)

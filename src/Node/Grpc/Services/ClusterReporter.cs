@@ -44,7 +44,8 @@ internal sealed class ClusterReporter(ActorBridge actors, TimeProvider clock)
         ListImportsResponse Imports,
         ListLogBackupsResponse LogBackups,
         GetAccessResponse Access,
-        Timeline Timeline
+        Timeline Timeline,
+        string GcProblem
     );
 
     /// <summary>Returns what has responded within 1.5 s. The report says what is missing.</summary>
@@ -90,6 +91,7 @@ internal sealed class ClusterReporter(ActorBridge actors, TimeProvider clock)
             report.Imports = pd.Imports;
             report.LogBackups = pd.LogBackups;
             report.Timeline = pd.Timeline;
+            report.GcProblem = pd.GcProblem;
             report.Limits = new()
             {
                 Policy = new() { Limits = { pd.Access.Policy?.Limits ?? [] } },
@@ -178,6 +180,7 @@ internal sealed class ClusterReporter(ActorBridge actors, TimeProvider clock)
         var askingLogBackups = AskAsync<ListLogBackupsResponse>(new ListLogBackupsRequest(), clusterId);
         var askingAccess = AskAsync<GetAccessResponse>(new GetAccessRequest(), clusterId);
         var askingTimeline = AskAsync<GetTimelineResponse>(new GetTimelineRequest(), clusterId);
+        var askingGc = AskAsync<GetGCStateResponse>(new GetGCStateRequest { ExcludeGcBarriers = true }, clusterId);
         var regions = recent?.Regions
             ?? await AskAsync<CheckRegionsResponse>(new CheckRegionsRequest { WithVoterSets = true }, clusterId)
                 .ConfigureAwait(false);
@@ -201,6 +204,9 @@ internal sealed class ClusterReporter(ActorBridge actors, TimeProvider clock)
         var timeline = await askingTimeline.ConfigureAwait(false);
         if (timeline is not { Header.Error: null })
             return Failed(timeline);
+        var gc = await askingGc.ConfigureAwait(false);
+        if (gc is not { Header.Error: null })
+            return Failed(gc);
         var checkedAt = recent?.CheckedAt ?? began;
         return (
             _last = new PdResponses(
@@ -212,7 +218,8 @@ internal sealed class ClusterReporter(ActorBridge actors, TimeProvider clock)
                 imports,
                 logBackups,
                 access,
-                timeline.Timeline
+                timeline.Timeline,
+                gc.Problem
             ),
             ""
         );

@@ -568,6 +568,10 @@ internal sealed class PeerDriver
             {
                 _scheduler.Decided(request, _context.Now);
             }
+            else if (failure is ReadDeadlineException)
+            {
+                _scheduler.EndStep(request, RegionErrors.DeadlineExceeded());
+            }
             else if (DiskErrors.IsLocal(failure))
             {
                 _scheduler.EndStep(request, RegionErrors.Unreadable(_context.RegionId, failure.Message));

@@ -46,7 +46,7 @@ internal sealed class ExportRows(
         return null;
     }
 
-    public override bool Covers(ByteString key) => RegionKeys.Contains(_start.Span, _end.Span, key.Span);
+    public override bool MayReadAny(SortedKeys keys) => keys.AnyIn(_start, _end);
 
     public override Error? CheckKeys(Region region) => CheckKey(region, _start);
 

@@ -133,6 +133,6 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
             // A TTL of 0 would mean that the transaction is over.
             LockTtl = Math.Max(1, found.TtlMs),
             Action = isPushed ? Action.MinCommitTspushed : Action.NoAction,
-            LockInfo = found.ToLockInfo(found.Primary),
+            LockInfo = new(found.ToLockInfo(found.Primary)) { Secondaries = { found.Secondaries } },
         };
 }

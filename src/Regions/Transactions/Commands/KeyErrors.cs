@@ -11,6 +11,11 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// </summary>
 internal static class KeyErrors
 {
+    /// <summary>
+    /// A refusal names no more locks once they have this size. The client finds the others when it retries.
+    /// </summary>
+    public const int MaxLockedBytes = 64 << 10;
+
     public static KeyError Locked(ByteString key, LockRecord found) => new() { Locked = found.ToLockInfo(key.Span) };
 
     /// <param name="found">The record that is too new.</param>

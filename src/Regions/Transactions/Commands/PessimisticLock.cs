@@ -84,17 +84,20 @@ internal sealed class PessimisticLock : TxnCommand
     }
 
     /// <summary>
-    /// Waits for the first lock. The refusal names all locks of other transactions, so that the client can resolve them
+    /// Waits for the first lock. The refusal names further locks of other transactions, so that the client can resolve them
     /// together if those transactions are dead.
     /// </summary>
     private TxnDecision Wait(MvccReader reader, int first, LockRecord found)
     {
         var key = _requestKeys[first];
         var refusal = Fail(KeyErrors.Locked(key, found));
-        foreach (var other in _requestKeys.AsSpan(first + 1))
+        var bytes = 0;
+        for (var i = first + 1; i < _requestKeys.Length && bytes < KeyErrors.MaxLockedBytes; i++)
         {
-            if (reader.ReadLock(other.Span) is { } held && held.StartTs != _request.StartVersion)
-                refusal.Errors.Add(KeyErrors.Locked(other, held));
+            if (reader.ReadLock(_requestKeys[i].Span) is not { } held || held.StartTs == _request.StartVersion)
+                continue;
+            refusal.Errors.Add(KeyErrors.Locked(_requestKeys[i], held));
+            bytes += refusal.Errors[^1].CalculateSize();
         }
 
         if (_request.WaitTimeout < 0)

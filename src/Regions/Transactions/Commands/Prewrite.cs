@@ -45,6 +45,7 @@ internal sealed class Prewrite : TxnCommand
         var checks = new PrewriteChecks(_request, reader, _keys);
         var plan = new Plan(_request);
         List<KeyError>? locked = null;
+        var lockedBytes = 0;
         KeyError? failedAssertion = null;
         for (var i = 0; i < _mutationKeys.Length; i++)
         {
@@ -65,8 +66,9 @@ internal sealed class Prewrite : TxnCommand
                     return plan.Committed(found.CommitTs);
                 case PrewriteOutcome.Refused:
                     return Refuse(found.Error!);
-                case PrewriteOutcome.Locked:
+                case PrewriteOutcome.Locked when lockedBytes < KeyErrors.MaxLockedBytes:
                     (locked ??= []).Add(found.Error!);
+                    lockedBytes += found.Error!.CalculateSize();
                     break;
                 case PrewriteOutcome.AssertionFailed:
                     failedAssertion ??= found.Error;
@@ -130,7 +132,7 @@ internal sealed class Prewrite : TxnCommand
             if (highestReadTs is not { } readTs)
                 return TwoPhases();
             var commitTs = Math.Max(_minCommitTs, readTs + 1);
-            if (request.MaxCommitTs != 0 && commitTs > request.MaxCommitTs)
+            if (commitTs == ulong.MaxValue || (request.MaxCommitTs != 0 && commitTs > request.MaxCommitTs))
                 return TwoPhases();
             return Respond(_isOnePhase ? OnePhase(commitTs) : AsyncCommit(commitTs), commitTs);
         }

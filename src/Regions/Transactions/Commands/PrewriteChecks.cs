@@ -60,6 +60,12 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     private readonly bool _isPessimistic = request.ForUpdateTs != 0;
     private bool? _isRangeUnwritten;
 
+    /// <summary>The for_update_ts that the client expects in locks, by the index of their mutation.</summary>
+    private readonly ILookup<int, ulong>? _constraints =
+        request.ForUpdateTsConstraints.Count == 0
+            ? null
+            : request.ForUpdateTsConstraints.ToLookup(c => (int)c.Index, c => c.ExpectedForUpdateTs);
+
     private bool IsRangeUnwritten =>
         _isRangeUnwritten ??=
             sortedKeys.Length > ManyKeys && !reader.AnyWrites(sortedKeys[0].Span, sortedKeys[^1].Span);
@@ -132,18 +138,15 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
             return Refused(
                 KeyErrors.Abort(key, _startTs, "an optimistic prewrite found the transaction's own pessimistic lock")
             );
-        foreach (var constraint in request.ForUpdateTsConstraints)
+        foreach (var expected in _constraints?[index] ?? [])
         {
             // The client expects a lock that was taken in spite of a conflict. The one found may be another,
             // set by a request that arrived late.
-            if (constraint.Index == index && constraint.ExpectedForUpdateTs != found.ForUpdateTs)
+            if (expected != found.ForUpdateTs)
             {
                 return UnlessCommitted(
                     key,
-                    LostLock(
-                        key,
-                        $"the lock has for_update_ts {found.ForUpdateTs}, not {constraint.ExpectedForUpdateTs}"
-                    )
+                    LostLock(key, $"the lock has for_update_ts {found.ForUpdateTs}, not {expected}")
                 );
             }
         }

@@ -42,8 +42,10 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
 
     private string? Check(PrewriteRequest request)
     {
-        if (CheckLock(request.StartVersion, request.LockTtl, request.PrimaryLock) is { } reason)
+        if (CheckLock(request.StartVersion, request.MinCommitTs, request.LockTtl, request.PrimaryLock) is { } reason)
             return reason;
+        if (request.ForUpdateTs == ulong.MaxValue)
+            return $"for_update_ts {request.ForUpdateTs} is not a valid timestamp";
         if (request.Mutations.Count == 0)
             return "no mutations: a prewrite needs at least one";
         // Further actions are ignored: client-rust sends those of the whole transaction with each part of it.
@@ -59,12 +61,36 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
         }
 
         // A resolver must be able to ask for each secondary, or the lock would stop GC permanently.
-        return CheckEach(request.Secondaries) ?? CheckMutations(request);
+        return CheckEach(request.Secondaries)
+            ?? CheckSecondariesSize(request)
+            ?? CheckMutations(request)
+            ?? CheckSize(request.Mutations, request.PrimaryLock);
+    }
+
+    /// <summary>Every request that meets the primary lock of an async commit reads its secondaries.</summary>
+    private static string? CheckSecondariesSize(PrewriteRequest request)
+    {
+        var bytes = request.UseAsyncCommit ? request.Secondaries.Sum(key => key.Length) : 0;
+        return bytes <= RequestLimits.MaxSecondariesBytes
+            ? null
+            : $"the keys of an async commit have {bytes} bytes, the limit is {RequestLimits.MaxSecondariesBytes}: "
+                + "commit the transaction in two phases";
+    }
+
+    private static string? CheckSize(RepeatedField<Mutation> mutations, ByteString primary)
+    {
+        // The first copy of the primary key fits into the entry's overhead.
+        var bytes = (mutations.Count - 1L) * primary.Length;
+        foreach (var mutation in mutations)
+            bytes += mutation.Key.Length + mutation.Value.Length;
+        return bytes <= RequestLimits.MaxEntryBytes
+            ? null
+            : $"entry too large: the mutations have {bytes} bytes with the primary key in each lock, "
+                + $"the limit is {RequestLimits.MaxEntryBytes}";
     }
 
     private string? CheckMutations(PrewriteRequest request)
     {
-        var bytes = 0L;
         var hasPrimary = false;
         foreach (var mutation in request.Mutations)
         {
@@ -75,12 +101,9 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
             if (mutation.Op == Op.CheckNotExists && request.ForUpdateTs != 0)
                 return $"key {KeyText.Brief(mutation.Key.Span)}: "
                     + $"a pessimistic transaction cannot prewrite {mutation.Op}";
-            bytes += mutation.Key.Length + mutation.Value.Length;
             hasPrimary |= mutation.Key.Equals(request.PrimaryLock);
         }
 
-        if (bytes > RequestLimits.MaxEntryBytes)
-            return $"entry too large: the mutations have {bytes} bytes, the limit is {RequestLimits.MaxEntryBytes}";
         // A one-phase commit needs all keys in one request.
         return hasPrimary || !request.TryOnePc
             ? null
@@ -89,7 +112,7 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
 
     private string? Check(PessimisticLockRequest request)
     {
-        if (CheckLock(request.StartVersion, request.LockTtl, request.PrimaryLock) is { } reason)
+        if (CheckLock(request.StartVersion, request.MinCommitTs, request.LockTtl, request.PrimaryLock) is { } reason)
             return reason;
         if (request.ForUpdateTs is 0 or ulong.MaxValue)
             return $"for_update_ts {request.ForUpdateTs} is not a valid timestamp";
@@ -108,7 +131,7 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
                 return wrong;
         }
 
-        return null;
+        return CheckSize(request.Mutations, request.PrimaryLock);
     }
 
     private string? Check(ResolveLockRequest request)
@@ -145,8 +168,9 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
             ? null
             : $"lock TTL of {milliseconds} ms is too long: the limit is {RequestLimits.MaxLockTtl.TotalHours} hours";
 
-    private string? CheckLock(ulong startTs, ulong ttl, ByteString primary) =>
+    private string? CheckLock(ulong startTs, ulong minCommitTs, ulong ttl, ByteString primary) =>
         CheckStart(startTs)
+        ?? (minCommitTs == ulong.MaxValue ? $"min_commit_ts {minCommitTs} is not a valid timestamp" : null)
         ?? CheckTtl(ttl)
         ?? (primary.IsEmpty ? "the request has no primary key" : checkEntry(primary, 0));
 

@@ -1,6 +1,8 @@
 using Google.Protobuf;
 using Google.Protobuf.Collections;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Regions.Transactions.Commands;
 
@@ -26,6 +28,6 @@ internal static class RequestKeys
         var isSorted = true;
         for (var i = 1; isSorted && i < keys.Length; i++)
             isSorted = KeyRanges.Compare(keys[i - 1], keys[i]) < 0;
-        return isSorted ? keys : [.. keys.Distinct().Order(Comparer<ByteString>.Create(KeyRanges.Compare))];
+        return isSorted ? keys : [.. keys.Distinct(SeededHashComparer.Instance).Order(ByteStringComparer.Instance)];
     }
 }

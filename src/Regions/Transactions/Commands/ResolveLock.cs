@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Storage.Mvcc;
@@ -14,7 +15,7 @@ internal sealed class ResolveLock : TxnCommand, ILockSweepPolicy
     private readonly ByteString[] _keys;
 
     /// <summary>Commit timestamps by start timestamp; 0 means rolled back.</summary>
-    private readonly Dictionary<ulong, ulong> _outcomes = [];
+    private readonly Dictionary<ulong, ulong> _outcomes = new(SeededHashComparer.Instance);
     private readonly ulong _startTs;
 
     public ResolveLock(ResolveLockRequest request)
@@ -58,6 +59,9 @@ internal sealed class ResolveLock : TxnCommand, ILockSweepPolicy
 
     private KeyError? End(MvccReader reader, TxnWriteBatch writes, ByteString key)
     {
+        // A lock is always removed, whatever the key's records say. Otherwise it would stop GC.
+        if (reader.ReadLock(key.Span) is { } found && Covers(found))
+            return End(reader, writes, key, found);
         if (_outcomes[_startTs] is not 0 and var commitTs)
             return CommitAction.Commit(reader, writes, key, _startTs, commitTs, isDecided: true);
         return

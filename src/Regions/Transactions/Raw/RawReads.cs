@@ -174,18 +174,11 @@ internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, Request
             _upper,
             request.Reverse,
             request.KeyOnly,
-            Deadline,
             clock
         );
         var response = new RawScanResponse();
         var left = Scope.MaxResponseBytes;
         scan.Run((int)request.Limit, response.Kvs, ref left, Scope);
-        if (scan.IsExpired)
-        {
-            Fail(RegionErrors.DeadlineExceeded());
-            return;
-        }
-
         if (scan.IsCutShort && response.Kvs.Count == 0)
         {
             // Not even one row fits. Return an error, because the scan would never make progress.
@@ -231,16 +224,9 @@ internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadlin
                 RegionKey(upper),
                 request.Reverse,
                 request.KeyOnly,
-                Deadline,
                 clock
             );
             scan.Run((int)request.EachLimit, response.Kvs, ref left, Scope);
-            if (scan.IsExpired)
-            {
-                Fail(RegionErrors.DeadlineExceeded());
-                return;
-            }
-
             if (scan.IsCutShort)
             {
                 // This response has no field for the key at which the scan should continue.
@@ -281,15 +267,9 @@ internal sealed class RawChecksumRead(RawChecksumRequest request, TimeSpan deadl
                 RegionKey(range.EndKey),
                 isReverse: false,
                 keyOnly: false,
-                Deadline,
                 clock
             );
             scan.Sum(ref sum, skippedBytes);
-            if (scan.IsExpired)
-            {
-                Fail(RegionErrors.DeadlineExceeded());
-                return;
-            }
         }
 
         Scope.Respond(

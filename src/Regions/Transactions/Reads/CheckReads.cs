@@ -63,8 +63,8 @@ internal sealed class CheckReads : ClientRead
         return null;
     }
 
-    public override bool Covers(ByteString regionKey) =>
-        _ranges.Exists(range => RegionKeys.Contains(range.Start.Span, range.End.Span, regionKey.Span));
+    public override bool MayReadAny(SortedKeys keys) =>
+        _ranges.Count > ManyKeys || _ranges.Exists(range => keys.AnyIn(range.Start, range.End));
 
     public override Error? CheckKeys(Region region)
     {

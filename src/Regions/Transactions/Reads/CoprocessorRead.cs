@@ -107,8 +107,7 @@ internal sealed class CoprocessorRead : SnapshotRead
 
     public override ByteString? PickKey(Random random) => _bounds?.Start;
 
-    public override bool Covers(ByteString key) =>
-        _bounds is { } bounds && RegionKeys.Contains(bounds.Start.Span, bounds.End.Span, key.Span);
+    public override bool MayReadAny(SortedKeys keys) => _bounds is { } bounds && keys.AnyIn(bounds.Start, bounds.End);
 
     public override Error? CheckKeys(Region region) =>
         _bounds is not var (start, end)

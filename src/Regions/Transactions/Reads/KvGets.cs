@@ -19,7 +19,7 @@ internal sealed class KvGet(GetRequest request, TimeSpan deadline, RequestScope 
 
     public override ByteString PickKey(Random random) => _key;
 
-    public override bool Covers(ByteString regionKey) => regionKey.Equals(_key);
+    public override bool MayReadAny(SortedKeys keys) => keys.Contains(_key);
 
     public override Error? CheckKeys(Region region) => CheckKey(region, _key);
 
@@ -56,7 +56,7 @@ internal sealed class KvBatchGet(BatchGetRequest request, TimeSpan deadline, Req
 
     public override ByteString? PickKey(Random random) => _keys.Length == 0 ? null : _keys[random.Next(_keys.Length)];
 
-    public override bool Covers(ByteString regionKey) => _keys.AsSpan().Contains(regionKey);
+    public override bool MayReadAny(SortedKeys keys) => IsScan || Array.Exists(_keys, keys.Contains);
 
     public override Error? CheckKeys(Region region) => CheckKeys(region, _keys);
 

@@ -16,8 +16,6 @@ namespace TiKvActors.Regions.Transactions.Reads;
 internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScope scope)
     : SnapshotRead(request, request.Version, deadline, scope)
 {
-    private const int KeysBetweenClockReadings = 256;
-
     // A reverse scan's start is its exclusive upper bound, its end the inclusive lower one.
     private readonly ByteString _first = RegionKeys.FromTxnKey(request.StartKey);
     private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = new TxnKeyValidator(
@@ -32,8 +30,7 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
 
     public override ByteString PickKey(Random random) => _first;
 
-    public override bool Covers(ByteString regionKey) =>
-        _parts.Any(p => RegionKeys.Contains(p.Start.Span, p.End.Span, regionKey.Span));
+    public override bool MayReadAny(SortedKeys keys) => _parts.Any(part => keys.AnyIn(part.Start, part.End));
 
     public override Error? CheckKeys(Region region) => RawRowScanner.CheckStart(region, _first, request.Reverse);
 
@@ -57,7 +54,7 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
                 Cleared,
                 appliedIndex
             );
-            isComplete = Fill(page, scanner, clock);
+            isComplete = Fill(page, scanner);
             if (!isComplete)
                 break;
         }
@@ -79,27 +76,11 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
     }
 
     /// <returns>False if the scan ends here, because the page is full or the request has failed.</returns>
-    private bool Fill(ScanPage page, SnapshotScanner scanner, MonotonicClock clock)
+    private bool Fill(ScanPage page, SnapshotScanner scanner)
     {
         var values = 0L;
-        var nextClockReading = (long)KeysBetweenClockReadings;
-        while (page.Count < request.Limit)
+        while (page.Count < request.Limit && scanner.MoveNext() == ScanStopReason.Row)
         {
-            var step = scanner.MoveNext(KeysBetweenClockReadings);
-            if (step == ScanStopReason.End)
-                break;
-            if (scanner.KeysPassed >= nextClockReading)
-            {
-                nextClockReading = scanner.KeysPassed + KeysBetweenClockReadings;
-                if (clock.Now >= Deadline)
-                {
-                    Fail(RegionErrors.DeadlineExceeded());
-                    return false;
-                }
-            }
-
-            if (step == ScanStopReason.Paused)
-                continue;
             var row = scanner.Row;
             if (row.Error is { Locked: null })
             {

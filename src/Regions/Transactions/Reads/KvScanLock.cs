@@ -16,8 +16,6 @@ namespace TiKvActors.Regions.Transactions.Reads;
 internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, RequestScope scope)
     : ClientRead(request, deadline, scope)
 {
-    private const int LocksBetweenClockReadings = 256;
-
     private readonly ByteString _start = RegionKeys.FromTxnKey(request.StartKey);
     private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = request.AllKeyspaces
         ? [(RegionKeys.FromTxnKey(request.StartKey), RegionKeys.FromTxnKey(request.EndKey))]
@@ -30,8 +28,7 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
     /// </summary>
     public override ulong ReadTs => request.MaxVersion;
 
-    public override bool Covers(ByteString regionKey) =>
-        _parts.Any(p => RegionKeys.Contains(p.Start.Span, p.End.Span, regionKey.Span));
+    public override bool MayReadAny(SortedKeys keys) => _parts.Any(part => keys.AnyIn(part.Start, part.End));
 
     public override Error? CheckKeys(Region region) =>
         request.AllKeyspaces && _start.IsEmpty ? null : RawRowScanner.CheckStart(region, _start, isReverse: false);
@@ -43,7 +40,6 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
     {
         var response = new ScanLockResponse();
         var left = Scope.MaxResponseBytes;
-        var passed = 0;
         using var reader = new MvccReader(snapshot, InMemoryPessimisticLocks);
         foreach (var (start, end) in _parts)
         {
@@ -54,13 +50,6 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
                 )
             )
             {
-                passed++;
-                if (passed % LocksBetweenClockReadings == 0 && clock.Now >= Deadline)
-                {
-                    Fail(RegionErrors.DeadlineExceeded());
-                    return;
-                }
-
                 if (found.StartTs > request.MaxVersion)
                     continue;
                 var info = found.ToLockInfo(key.Span);

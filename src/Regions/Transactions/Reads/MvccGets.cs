@@ -19,7 +19,7 @@ internal sealed class MvccGetByKey(MvccGetByKeyRequest request, TimeSpan deadlin
     // A key can have any number of versions.
     public override bool IsScan => true;
 
-    public override bool Covers(ByteString regionKey) => regionKey.Equals(_key);
+    public override bool MayReadAny(SortedKeys keys) => keys.Contains(_key);
 
     public override Error? CheckKeys(Region region) => CheckKey(region, _key);
 
@@ -39,8 +39,6 @@ internal sealed class MvccGetByKey(MvccGetByKeyRequest request, TimeSpan deadlin
 internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan deadline, RequestScope scope)
     : ClientRead(request, deadline, scope)
 {
-    private const int RecordsBetweenClockReadings = 1024;
-
     private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = new TxnKeyValidator(
         request.Context,
         scope.Mode
@@ -48,7 +46,7 @@ internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan
 
     public override bool IsScan => true;
 
-    public override bool Covers(ByteString regionKey) => true;
+    public override bool MayReadAny(SortedKeys keys) => true;
 
     public override Error? CheckKeys(Region region) => null;
 
@@ -58,13 +56,7 @@ internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan
         {
             var start = KeyRanges.MaxStart(part.Start, region.StartKey);
             var end = KeyRanges.MinEnd(part.End, region.EndKey);
-            var key = FindLock(snapshot, start, end) ?? FindWrite(snapshot, start, end, clock);
-            if (clock.Now >= Deadline)
-            {
-                Fail(RegionErrors.DeadlineExceeded());
-                return;
-            }
-
+            var key = FindLock(snapshot, start, end) ?? FindWrite(snapshot, start, end);
             if (key is null)
                 continue;
             if (MvccInfos.Read(snapshot, key, InMemoryPessimisticLocks, Scope) is { } info)
@@ -87,16 +79,11 @@ internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan
             .FirstOrDefault();
     }
 
-    /// <returns>Null if there is no such record, or if the deadline passed before the end of the range.</returns>
-    private ByteString? FindWrite(IDataSnapshot snapshot, ByteString start, ByteString end, MonotonicClock clock)
+    private ByteString? FindWrite(IDataSnapshot snapshot, ByteString start, ByteString end)
     {
         using var cursor = snapshot.OpenCursor(ColumnFamily.Write, start.Span, end.Span, fillCache: false);
-        var passed = 0;
         for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
         {
-            passed++;
-            if (passed % RecordsBetweenClockReadings == 0 && clock.Now >= Deadline)
-                return null;
             if (WriteRecord.Decode(cursor.Key, cursor.Value).StartTs == request.StartTs)
                 return ByteString.CopyFrom(MvccKeys.RegionKeyOf(cursor.Key));
         }

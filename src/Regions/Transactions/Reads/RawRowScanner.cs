@@ -13,7 +13,7 @@ using TiKvActors.Storage.Raw;
 namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>
-/// Scans the raw rows of [lower, upper) within a region. It skips expired rows, and checks the deadline periodically.
+/// Scans the raw rows of [lower, upper) within a region. It skips expired rows.
 /// </summary>
 internal sealed class RawRowScanner(
     IDataSnapshot snapshot,
@@ -24,14 +24,9 @@ internal sealed class RawRowScanner(
     ByteString upper,
     bool isReverse,
     bool keyOnly,
-    TimeSpan deadline,
     MonotonicClock clock
 )
 {
-    private const int RowsBetweenClockReadings = 256;
-
-    public bool IsExpired { get; private set; }
-
     /// <summary>True if the response was full before the scan reached its limit or the end of the range.</summary>
     public bool IsCutShort { get; private set; }
 
@@ -59,10 +54,8 @@ internal sealed class RawRowScanner(
         using var cursor = Open();
         var now = clock.UnixMilliseconds;
         var added = 0;
-        for (var rows = 0; added < limit && cursor.Valid; rows++, Move(cursor))
+        for (; added < limit && cursor.Valid; Move(cursor))
         {
-            if (IsTimeUp(rows))
-                return;
             var value = RawValue.Decode(mode, cursor.Key, cursor.Value);
             if (value.IsExpiredAt(now))
                 continue;
@@ -116,10 +109,8 @@ internal sealed class RawRowScanner(
     {
         using var cursor = Open();
         var now = clock.UnixMilliseconds;
-        for (var rows = 0; cursor.Valid; rows++, Move(cursor))
+        for (; cursor.Valid; Move(cursor))
         {
-            if (IsTimeUp(rows))
-                return;
             var value = RawValue.Decode(mode, cursor.Key, cursor.Value);
             if (!value.IsExpiredAt(now))
                 sum.Add(RequestKey(cursor.Key).Span[skippedBytes..], value.UserValue);
@@ -144,13 +135,6 @@ internal sealed class RawRowScanner(
             cursor.Prev();
         else
             cursor.Next();
-    }
-
-    private bool IsTimeUp(int rows)
-    {
-        if (rows % RowsBetweenClockReadings == RowsBetweenClockReadings - 1 && clock.Now >= deadline)
-            IsExpired = true;
-        return IsExpired;
     }
 
     private ByteString RequestKey(ReadOnlySpan<byte> regionKey) =>

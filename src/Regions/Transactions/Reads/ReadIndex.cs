@@ -14,7 +14,7 @@ internal sealed class ReadIndex(ReadIndexRequest request, TimeSpan deadline, Req
     public override ulong ReadTs => request.StartTs;
 
     /// <summary>Always true, because the replica may read any key.</summary>
-    public override bool Covers(ByteString key) => true;
+    public override bool MayReadAny(SortedKeys keys) => true;
 
     /// <summary>A request without a timestamp comes from a watcher, which may follow a region that is fenced.</summary>
     public override Error? CheckOpen(Protocol.Metapb.Region region) => ReadTs == 0 ? null : base.CheckOpen(region);

@@ -1,0 +1,82 @@
+using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Storage;
+using TiKvActors.Storage.Data;
+
+namespace TiKvActors.Regions.Peers;
+
+/// <summary>A request was still reading at its deadline.</summary>
+internal sealed class ReadDeadlineException() : Exception("the deadline has passed");
+
+/// <summary>
+/// Ends the reads of one request soon after a deadline, with a <see cref="ReadDeadlineException"/>. So no loop over keys,
+/// ranges or versions needs a check of its own. A request that takes only a few steps always finishes. Doesn't own the
+/// snapshot; not thread-safe.
+/// </summary>
+internal sealed class DeadlineSnapshot(IDataSnapshot snapshot, TimeSpan deadline, MonotonicClock clock) : IDataSnapshot
+{
+    private const int StepsBetweenClockReadings = 128;
+
+    private int _steps;
+
+    public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> regionKey)
+    {
+        Step();
+        return snapshot.Get(family, regionKey);
+    }
+
+    public IRangeCursor OpenCursor(
+        ColumnFamily family,
+        ReadOnlySpan<byte> start,
+        ReadOnlySpan<byte> end,
+        bool fillCache = true
+    )
+    {
+        Step();
+        return new Cursor(this, snapshot.OpenCursor(family, start, end, fillCache));
+    }
+
+    public RegionLocalState? ReadRegionState(ulong regionId) => snapshot.ReadRegionState(regionId);
+
+    public RaftApplyState? ReadApplyState(ulong regionId) => snapshot.ReadApplyState(regionId);
+
+    public void Dispose() { }
+
+    private void Step()
+    {
+        _steps++;
+        if (_steps % StepsBetweenClockReadings == 0 && clock.Now >= deadline)
+            throw new ReadDeadlineException();
+    }
+
+    private sealed class Cursor(DeadlineSnapshot owner, IRangeCursor cursor) : IRangeCursor
+    {
+        private bool _hasMoved;
+
+        public bool Valid => cursor.Valid;
+
+        public ReadOnlySpan<byte> Key => cursor.Key;
+
+        public ReadOnlySpan<byte> Value => cursor.Value;
+
+        public void SeekToFirst() => Step().SeekToFirst();
+
+        public void SeekToLast() => Step().SeekToLast();
+
+        public void Seek(ReadOnlySpan<byte> regionKey) => Step().Seek(regionKey);
+
+        public void Next() => Step().Next();
+
+        public void Prev() => Step().Prev();
+
+        public void Dispose() => cursor.Dispose();
+
+        private IRangeCursor Step()
+        {
+            // Scanners position their cursor in their constructor, where nobody would dispose of it.
+            if (_hasMoved)
+                owner.Step();
+            _hasMoved = true;
+            return cursor;
+        }
+    }
+}

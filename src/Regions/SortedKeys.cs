@@ -1,0 +1,31 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
+
+namespace TiKvActors.Regions;
+
+/// <summary>Searches a request's keys in logarithmic time.</summary>
+/// <param name="keys">Region keys in ascending order.</param>
+internal readonly struct SortedKeys(IReadOnlyList<ByteString> keys)
+{
+    public bool Contains(ByteString key) => FirstFrom(key) == key;
+
+    /// <param name="end">Exclusive; empty: no upper bound.</param>
+    public bool AnyIn(ByteString start, ByteString end) =>
+        FirstFrom(start) is { } first && (end.IsEmpty || KeyRanges.Compare(first, end) < 0);
+
+    private ByteString? FirstFrom(ByteString start)
+    {
+        var low = 0;
+        var high = keys.Count;
+        while (low < high)
+        {
+            var middle = (low + high) / 2;
+            if (KeyRanges.Compare(keys[middle], start) < 0)
+                low = middle + 1;
+            else
+                high = middle;
+        }
+
+        return low < keys.Count ? keys[low] : null;
+    }
+}
