@@ -77,6 +77,11 @@ internal static class RequestLimits
             _ => null,
         };
 
+    /// <summary>Returns the error for a request whose keys, ranges or other elements need too much memory.</summary>
+    public static string TooManyElements(long limitBytes) =>
+        $"request too large: its elements need more than the limit of {limitBytes} bytes of memory: "
+        + "send fewer at a time";
+
     private static string? CheckLength(string what, ReadOnlySpan<byte> key) =>
         key.Length <= MaxKeyBytes
             ? null

@@ -48,7 +48,7 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
         await response.Content.ReadAsByteArrayAsync();
         var (status, message) = Http2Client.StatusOf(response);
         Assert.Equal((int)StatusCode.Internal, status);
-        Assert.StartsWith("a message of 12 bytes cannot be parsed", message, StringComparison.Ordinal);
+        Assert.StartsWith("a message cannot be parsed", message, StringComparison.Ordinal);
     }
 
     public sealed class Node : IAsyncLifetime
@@ -78,8 +78,7 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
                             binder,
                             new KvService(
                                 actors,
-                                new StoreCallLimits(0, new LeaderRedirectTracker(TimeProvider.System)),
-                                new LargeMessageLimiter(1 << 20, TimeProvider.System)
+                                new StoreCallLimits(0, new LeaderRedirectTracker(TimeProvider.System))
                             )
                         )
                     ),

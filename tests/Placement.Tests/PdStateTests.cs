@@ -389,6 +389,20 @@ public sealed class PdStateTests
     }
 
     [Fact]
+    public void Query_for_ids_with_one_hash_code_takes_linear_time()
+    {
+        Bootstrap();
+        Assert.Null(Cost.CheckLinear(Prepare, smallSize: 250, largeSize: 20_000));
+
+        Action Prepare(int count)
+        {
+            var ids = Enumerable.Range(1, count).Select(i => ((ulong)i << 32) | (uint)i);
+            var request = new QueryRegionRequest { Header = Header, Ids = { ids } };
+            return () => Ask<QueryRegionResponse>(request);
+        }
+    }
+
+    [Fact]
     public void Regions_are_not_found_before_bootstrap_or_for_another_cluster()
     {
         Register(1);

@@ -16,6 +16,12 @@ internal sealed record MemoryTrackedRequest(IMessage Request, MemoryAccount Memo
     /// When the message was made, as a timestamp of <see cref="TimeProvider.System"/>. Requests are timed from here.
     /// </summary>
     internal long ArrivedAt { get; } = TimeProvider.System.GetTimestamp();
+
+    /// <summary>The tenant whose share of the node's limits applies; null for a trusted sender.</summary>
+    internal string? Tenant { get; init; }
+
+    /// <summary>The memory of each request's objects, if the sender has measured it.</summary>
+    internal IReadOnlyList<long>? ObjectBytes { get; init; }
 }
 
 /// <summary>Responses to the batches of <see cref="MemoryTrackedRequest"/>s.</summary>

@@ -39,6 +39,15 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
         public static readonly MailboxDrained Instance = new();
     }
 
+    /// <summary>The properties of a <see cref="MemoryTrackedRequest"/>, or their defaults.</summary>
+    /// <param name="Index">The position of the request in its batch.</param>
+    private readonly record struct Arrival(
+        long At,
+        string? Tenant = null,
+        IReadOnlyList<long>? ObjectBytes = null,
+        int Index = 0
+    );
+
     private readonly RequestFactory _factory = new(node.Clock, node.PdTime, Random.Shared, () =>
         node.Engines.Data.Pins
     );
@@ -76,17 +85,25 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
     protected override void OnReceive(object message)
     {
         if (message is MemoryTrackedRequest metered)
-            Handle(metered.Request, new ResponseMemory(metered.Memory, IsMetered: true), metered.ArrivedAt);
+            Handle(
+                metered.Request,
+                new ResponseMemory(metered.Memory, IsMetered: true),
+                new Arrival(metered.ArrivedAt, metered.Tenant, metered.ObjectBytes)
+            );
         else
-            Handle(message, new ResponseMemory(_responses, IsMetered: false), node.RequestMonitor.Time.GetTimestamp());
+            Handle(
+                message,
+                new ResponseMemory(_responses, IsMetered: false),
+                new Arrival(node.RequestMonitor.Time.GetTimestamp())
+            );
     }
 
-    private void Handle(object message, ResponseMemory memory, long arrivedAt)
+    private void Handle(object message, ResponseMemory memory, Arrival arrival)
     {
         switch (message)
         {
             case BatchCommandsRequest batch:
-                OnBatch(batch, memory, arrivedAt);
+                OnBatch(batch, memory, arrival);
                 break;
             case BatchResponseCollector replies:
                 replies.Flush(GatewaySettings.BatchResponseBytes);
@@ -114,12 +131,12 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
                 );
                 break;
             case IRegionRequest request:
-                Accept(request, ResponderFor(request, memory), arrivedAt);
+                Accept(request, ResponderFor(request, memory), arrival);
                 ScheduleSendToPeers();
                 break;
             case LocalSubrequest part:
                 var ofPart = part.Memory is { } account ? new ResponseMemory(account, IsMetered: true) : memory;
-                Accept(part.Request, new UnaryResponder(Sender, ofPart), arrivedAt, isAdmitted: true);
+                Accept(part.Request, new UnaryResponder(Sender, ofPart), arrival, isAdmitted: true);
                 ScheduleSendToPeers();
                 break;
             case MailboxDrained:
@@ -154,7 +171,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
         }
     }
 
-    private void OnBatch(BatchCommandsRequest batch, ResponseMemory memory, long arrivedAt)
+    private void OnBatch(BatchCommandsRequest batch, ResponseMemory memory, Arrival arrival)
     {
         if (!_replies.TryGetValue(Sender, out var replies))
             _replies.Add(Sender, replies = new BatchResponseCollector(Sender, Self, memory));
@@ -169,7 +186,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
                     responder.Respond(Health());
                     break;
                 case IRegionRequest request:
-                    Accept(request, responder, arrivedAt);
+                    Accept(request, responder, arrival with { Index = i });
                     break;
                 case BatchCommandsEmptyRequest empty:
                     responder.Respond(new BatchCommandsEmptyResponse { TestId = empty.TestId });
@@ -192,9 +209,9 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
     /// True for a part of a routed request, which was already admitted as a whole. If parts had to be admitted, too,
     /// routed requests could take all slots and then wait for slots for their parts.
     /// </param>
-    private void Accept(IRegionRequest message, IResponder responder, long arrivedAt, bool isAdmitted = false)
+    private void Accept(IRegionRequest message, IResponder responder, Arrival arrival, bool isAdmitted = false)
     {
-        var watched = node.RequestMonitor.Begin(message, arrivedAt);
+        var watched = node.RequestMonitor.Begin(message, arrival.At);
         if (watched is not null)
             responder = new MonitoredResponder(responder, node.RequestMonitor, watched.Value);
 
@@ -204,6 +221,15 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
             return;
         }
 
+        var elementBytes = RequestCost.OfElements(message);
+        if (elementBytes > RequestCost.MaxOfElements)
+        {
+            var reason = Protocol.RequestLimits.TooManyElements(RequestCost.MaxOfElements);
+            responder.Respond(Protocol.ResponseTypeLookup.ResponseTo(message).WithRefusal(reason));
+            return;
+        }
+
+        var bytes = RequestCost.OfData(message) + Math.Max(elementBytes, arrival.ObjectBytes?[arrival.Index] ?? 0);
         if (!isAdmitted)
         {
             if (HeapMonitor.OfProcess.IsNearlyFull() && !KvAccessRule.FinishesTransaction(message))
@@ -212,28 +238,29 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
                 return;
             }
 
-            var bytes = message.CalculateSize();
-            if (!_admission.TryEnter(bytes, leavesRoom: IsBacklogged(message)))
+            var admission = _admission.For(arrival.Tenant);
+            if (!admission.TryEnter(bytes, leavesRoom: IsBacklogged(message)))
             {
                 responder.Respond(Busy(message, $"this node already has {_admission.InFlight} requests in progress"));
                 return;
             }
 
-            responder = new AdmittedResponder(responder, _admission, bytes);
+            responder = new AdmittedResponder(responder, admission, bytes);
         }
 
         var context = message.Context;
         var isPlain = ApiV1Requests.IsApiV1(message, store.Keys.ApiVersion);
         if (isPlain || context is null or { RegionId: 0 })
         {
-            var bytes = isPlain ? 0 : message.CalculateSize();
-            if (!_routed.TryEnter(bytes))
+            var routed = _routed.For(arrival.Tenant);
+            var routedBytes = isPlain ? 0 : bytes;
+            if (!routed.TryEnter(routedBytes))
             {
                 responder.Respond(Busy(message, $"this node is already routing {_routed.InFlight} requests"));
                 return;
             }
 
-            responder = new AdmittedResponder(responder, _routed, bytes);
+            responder = new AdmittedResponder(responder, routed, routedBytes);
         }
 
         var scope = new RequestScope(responder, store.Keys.ApiVersion, MaxResponseBytes(context), _events);

@@ -101,7 +101,7 @@ internal sealed class BatchResponder(BatchResponseCollector replies, ulong reque
 }
 
 /// <summary>Releases the request's slot in an <see cref="AdmissionControl"/> when the request is answered.</summary>
-internal sealed class AdmittedResponder(IResponder inner, AdmissionControl admission, int bytes = 0) : IResponder
+internal sealed class AdmittedResponder(IResponder inner, AdmissionControl admission, long bytes = 0) : IResponder
 {
     public void Respond(IMessage response)
     {

@@ -12,15 +12,8 @@ internal readonly record struct AccessDecision(IRegionResponse? Response, string
     private static readonly TimeSpan _backoff = TimeSpan.FromMilliseconds(50);
 
     /// <summary>Returns an error after which clients don't retry.</summary>
-    public static AccessDecision Deny(IRegionRequest request, string denial)
-    {
-        var response = ResponseTypeLookup.ResponseTo(request).WithError(denial);
-        // Raw scans and batch gets have no field for an error, and client-go treats a pair with an error as an absent
-        // key.
-        if (response is IPairsResponse and not IKeyErrorResponse)
-            response.RegionError = RegionErrors.Other(denial);
-        return new(response, denial);
-    }
+    public static AccessDecision Deny(IRegionRequest request, string denial) =>
+        new(ResponseTypeLookup.ResponseTo(request).WithRefusal(denial), denial);
 
     /// <summary>Returns an error after which clients wait, and retry.</summary>
     public static AccessDecision Busy(IRegionRequest request, string reason) =>

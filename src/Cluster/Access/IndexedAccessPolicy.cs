@@ -8,6 +8,9 @@ namespace TiKvActors.Cluster.Access;
 /// <summary>One version of the policy, indexed for fast lookups. Immutable.</summary>
 internal sealed class IndexedAccessPolicy
 {
+    /// <summary>The one tenant to which all users without grants belong.</summary>
+    public const string WithoutGrants = "";
+
     private readonly HashSet<(string User, Permission Permission)> _granted = [];
     private readonly Dictionary<uint, KeyspaceLimit> _limits = [];
     private readonly HashSet<string> _readers = [];
@@ -47,6 +50,14 @@ internal sealed class IndexedAccessPolicy
 
     /// <summary>Returns whether grants decide what the caller may do.</summary>
     public bool ApplyTo(Caller caller) => Policy.IsEnabled && caller.Kind == CallerKind.User;
+
+    /// <summary>Returns whose share of a node's resources a caller uses; null if the caller is trusted.</summary>
+    public string? TenantOf(Caller caller)
+    {
+        if (Allow(caller, AccessLevel.Admin))
+            return null;
+        return HasGrants(caller.Name) ? caller.Name : WithoutGrants;
+    }
 
     public bool Allow(Caller caller, AccessLevel level) => Allow(caller, new Permission(level));
 

@@ -17,7 +17,10 @@ internal sealed class Casts(FunctionCall call)
     /// <summary>
     /// True for a cast to the type of a UNION's column. If that is unsigned, negative numbers become 0.
     /// </summary>
-    private readonly bool _isInUnion = InUnionMetadata.Parser.ParseFrom(call.Metadata).InUnion;
+    private readonly bool _isInUnion = InUnionMetadata
+        .Parser.WithDiscardUnknownFields(true)
+        .ParseFrom(call.Metadata)
+        .InUnion;
 
     private bool ClampsNegative => _isInUnion && _to.IsUnsigned;
 

@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.Coprocessor.Tipb;
 using TiKvActors.Coprocessor.Types;
+using TiKvActors.Protocol.Serialization;
 
 namespace TiKvActors.Coprocessor.Jobs;
 
@@ -37,6 +38,29 @@ internal abstract class CoprocessorHandler
     /// <summary>The job's approximate memory usage.</summary>
     public abstract long MemoryBytes { get; }
 
+    /// <summary>
+    /// Returns the memory of the objects into which <see cref="Create"/> would parse a plan. Call it first: it also
+    /// checks that the plan is safe to parse.
+    /// </summary>
+    /// <param name="limit">Measuring stops when the result exceeds this. The plan must not be parsed then.</param>
+    public static long MeasurePlan(long type, ByteString data, long limit = long.MaxValue)
+    {
+        var message = type switch
+        {
+            DagType => DAGRequest.Descriptor,
+            AnalyzeType => AnalyzeReq.Descriptor,
+            _ => ChecksumRequest.Descriptor,
+        };
+        try
+        {
+            return ProtobufMeter.Of(message).Measure(data.Span, limit, MaxDepth, keepsUnknownFields: false);
+        }
+        catch (InvalidDataException)
+        {
+            throw Unparsable();
+        }
+    }
+
     /// <param name="seed">Decides which rows are sampled for statistics.</param>
     /// <param name="now">The time for SYSDATE, and the date for a TIME that becomes a date-time.</param>
     /// <param name="nonce">A random number that makes the UUIDs of this request unique.</param>
@@ -52,9 +76,15 @@ internal abstract class CoprocessorHandler
             );
             return type switch
             {
-                DagType => new DagHandler(DAGRequest.Parser.ParseFrom(input), now, nonce),
-                ChecksumType => new ChecksumHandler(ChecksumRequest.Parser.ParseFrom(input)),
-                AnalyzeType => AnalyzeReq.Parser.ParseFrom(input) switch
+                DagType => new DagHandler(
+                    DAGRequest.Parser.WithDiscardUnknownFields(true).ParseFrom(input),
+                    now,
+                    nonce
+                ),
+                ChecksumType => new ChecksumHandler(
+                    ChecksumRequest.Parser.WithDiscardUnknownFields(true).ParseFrom(input)
+                ),
+                AnalyzeType => AnalyzeReq.Parser.WithDiscardUnknownFields(true).ParseFrom(input) switch
                 {
                     { Tp: Tipb.AnalyzeType.TypeFullSampling, ColReq: { } columns } => new AnalyzeTableHandler(
                         columns,
@@ -71,9 +101,7 @@ internal abstract class CoprocessorHandler
         catch (InvalidProtocolBufferException)
         {
             // The parser reports both causes by this exception, with advice that is meant for programmers.
-            throw new UnsupportedRequestException(
-                $"an expression is nested more than {MaxDepth} levels deep, or the request is damaged"
-            );
+            throw Unparsable();
         }
     }
 
@@ -97,4 +125,7 @@ internal abstract class CoprocessorHandler
     /// <summary>Returns the response's data, once the job is drained.</summary>
     /// <param name="elapsed">The time that the work has taken.</param>
     public abstract ByteString Finish(TimeSpan elapsed);
+
+    private static UnsupportedRequestException Unparsable() =>
+        new($"an expression is nested more than {MaxDepth} levels deep, or the request is damaged");
 }

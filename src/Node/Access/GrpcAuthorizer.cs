@@ -30,7 +30,11 @@ internal sealed class GrpcAuthorizer(NodeAccessControl access)
             var rule = Check(caller, method, request);
             await access.ThrottleAsync(caller, request, call.CancellationToken).ConfigureAwait(false);
             if (!rule.IsAudited)
-                return await handler(request, call).ConfigureAwait(false);
+            {
+                var response = await handler(request, call).ConfigureAwait(false);
+                access.Settle(caller, request, response);
+                return response;
+            }
 
             var outcome = Unknown;
             try

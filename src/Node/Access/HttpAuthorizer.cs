@@ -1,6 +1,7 @@
 using Grpc.Core;
 using Microsoft.AspNetCore.Http;
 using TiKvActors.Cluster.Access;
+using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Node.Access;
 
@@ -27,11 +28,16 @@ internal sealed class HttpAuthorizer(NodeAccessControl access)
             return;
         }
 
-        await (
-            access.Authorize(access.Rules, caller, new Permission(level), Shorten(ActionOf(http))) is { } denial
-                ? RefuseAsync(http, StatusCodes.Status403Forbidden, denial)
-                : next(http)
-        ).ConfigureAwait(false);
+        if (access.Authorize(access.Rules, caller, new Permission(level), Shorten(ActionOf(http))) is { } denial)
+        {
+            await RefuseAsync(http, StatusCodes.Status403Forbidden, denial).ConfigureAwait(false);
+            return;
+        }
+
+        // The only endpoint of this level asks the stores for their safe timestamps.
+        if (level == AccessLevel.User)
+            await access.ThrottleAsync(caller, new StoreSafeTSRequest(), http.RequestAborted).ConfigureAwait(false);
+        await next(http).ConfigureAwait(false);
     }
 
     /// <summary>

@@ -37,6 +37,7 @@ internal sealed class NodeAccessControl : IAsyncDisposable
     private readonly PolicyAge _age;
     private readonly ConcurrentDictionary<StreamAuthorization, byte> _streams = new();
     private readonly ConcurrentDictionary<string, byte> _warnings = new();
+    private readonly ConcurrentDictionary<(string User, Type Request), SemaphoreSlim> _throttled = new();
     private readonly PdRateLimiter _rateLimiter = new();
     private readonly StoreAuthorizer _store;
     private readonly BackgroundFileWriter _files;
@@ -196,9 +197,25 @@ internal sealed class NodeAccessControl : IAsyncDisposable
     /// <summary>Delays a request to PD while its user exceeds the rate limit of <see cref="PdRateLimiter"/>.</summary>
     internal async ValueTask ThrottleAsync(Caller caller, object request, CancellationToken cancellation)
     {
-        while (!_rateLimiter.TryAdmit(Rules, caller, request, Now))
-            await Task.Delay(_throttleDelay, cancellation).ConfigureAwait(false);
+        if (_rateLimiter.TryAdmit(Rules, caller, request, Now))
+            return;
+        // Thousands of calls may be waiting, so only the first one polls.
+        var queue = _throttled.GetOrAdd((caller.Name, request.GetType()), _ => new SemaphoreSlim(1));
+        await queue.WaitAsync(cancellation).ConfigureAwait(false);
+        try
+        {
+            while (!_rateLimiter.TryAdmit(Rules, caller, request, Now))
+                await Task.Delay(_throttleDelay, cancellation).ConfigureAwait(false);
+        }
+        finally
+        {
+            queue.Release();
+        }
     }
+
+    /// <inheritdoc cref="PdRateLimiter.Settle"/>
+    internal void Settle(Caller caller, object request, object response) =>
+        _rateLimiter.Settle(Rules, caller, request, response, Now);
 
     /// <summary>Checks a permission, and records a refusal.</summary>
     /// <returns>The error for the caller; null if it may make the call.</returns>

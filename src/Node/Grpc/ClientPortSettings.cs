@@ -1,6 +1,5 @@
 using System.Net;
 using Akka.Configuration;
-using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Journal;
 using TiKvActors.Actors.Network;
 using TiKvActors.Node.Web;
@@ -44,8 +43,8 @@ internal sealed record ClientPortSettings(
     /// <summary>The value of <c>tikv.access.max-staleness</c>.</summary>
     public TimeSpan MaxGrantStaleness { get; private init; }
 
-    /// <summary>The maximum total size of the large BatchCommands messages in progress.</summary>
-    public long LargeBatchesBytes { get; private init; }
+    /// <summary>The value of <c>tikv.grpc.max-receiving-size</c>.</summary>
+    public long ReceivingBytes { get; private init; }
 
     private string AdvertisedHost { get; init; } = "";
 
@@ -71,7 +70,6 @@ internal sealed record ClientPortSettings(
             : actorHost;
         var host = config.Text("host");
         var budget = ResourceBudget.From(system);
-        var requestBytes = TikvSettings.Section(system).Size("gateway.max-requests-size", auto: budget.RequestBytes);
         var receiving = config.Size("max-receiving-size", auto: budget.ReceivingBytes);
         var access = new SettingsSection(system.WithFallback(Reference), "tikv.access");
         var staleness = access.Time("max-staleness");
@@ -86,7 +84,6 @@ internal sealed record ClientPortSettings(
             new GrpcSettings(host.Length > 0 ? host : actorHost, 0)
             {
                 MaxReceiveBytes = (int)Math.Min(receiving, int.MaxValue),
-                ReceiveMemory = new MemoryQuota(receiving),
                 CompressesResponses = config.Switch("compress-responses"),
                 Tls = TlsSettings.From(system),
                 Browsers = CrossSiteGuard.Of(system),
@@ -100,7 +97,7 @@ internal sealed record ClientPortSettings(
                 _ => host,
             },
             MaxGrantStaleness = staleness,
-            LargeBatchesBytes = Math.Min(requestBytes / 2, (4L << 20) * Environment.ProcessorCount),
+            ReceivingBytes = receiving,
             AdvertisedPdPort = Port("advertised-pd-port"),
             AdvertisedStorePort = Port("advertised-port"),
             AdvertisedStatusPort = Port("advertised-status-port"),

@@ -8,6 +8,7 @@ using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Client;
 using TiKvActors.Node.Access;
+using TiKvActors.Node.Grpc.Admission;
 using TiKvActors.Node.Grpc.Services;
 using TiKvActors.Node.Http;
 using TiKvActors.Node.Http.Pd;
@@ -55,8 +56,7 @@ internal sealed class ClientPorts : IAsyncDisposable
     private readonly Func<ActorSystem> _system;
     private readonly ClientPortSettings _settings;
     private readonly StoreCallLimits _rules;
-    private readonly LargeMessageLimiter _largeBatches;
-    private readonly LargeMessageLimiter _largeCalls;
+    private readonly PortAdmission _admission;
     private readonly NodeAccessControl _access;
 
     /// <summary>The client for chunks of backups and restores.</summary>
@@ -75,8 +75,12 @@ internal sealed class ClientPorts : IAsyncDisposable
         _system = system;
         _settings = settings;
         _access = access;
-        _largeBatches = new LargeMessageLimiter(settings.LargeBatchesBytes, TimeProvider.System);
-        _largeCalls = new LargeMessageLimiter(Tikv.Get(system()).MaxRequestsBytes, TimeProvider.System);
+        _admission = new PortAdmission(
+            settings.ReceivingBytes,
+            Tikv.Get(system()).MaxRequestsBytes,
+            access,
+            TimeProvider.System
+        );
         // This mode doesn't remember a failure, such as a certificate being replaced.
         _client = new Lazy<TikvClient>(createClient, LazyThreadSafetyMode.PublicationOnly);
         _rules = new StoreCallLimits(settings.MaxResponseBytes, _redirections);
@@ -232,7 +236,7 @@ internal sealed class ClientPorts : IAsyncDisposable
 
     private GrpcService[] StoreServices(ActorBridge actors, NodeAccessControl? access)
     {
-        var service = new KvService(actors, _rules, _largeBatches, access);
+        var service = new KvService(actors, _rules, access);
         return
         [
             new GrpcService(TikvRpc.Descriptor, binder => TikvRpc.BindService(binder, service)),
@@ -330,8 +334,7 @@ internal sealed class ClientPorts : IAsyncDisposable
         await Task.WhenAll(_otherServers.Select(s => s.DisposeAsync().AsTask()).Append(CloseStoreAsync()))
             .ConfigureAwait(false);
         await Task.WhenAll(_registration, Serving).ConfigureAwait(false);
-        _largeBatches.Dispose();
-        _largeCalls.Dispose();
+        _admission.Dispose();
         if (_client.IsValueCreated)
             await _client.Value.DisposeAsync().ConfigureAwait(false);
     }
@@ -357,8 +360,7 @@ internal sealed class ClientPorts : IAsyncDisposable
             _settings.Common with
             {
                 Port = port,
-                Access = _access,
-                LargeCalls = _largeCalls,
+                Admission = _admission,
             },
             services,
             isServing,

@@ -1,15 +1,18 @@
+using Grpc.AspNetCore.Server;
+using Grpc.Core;
 using Grpc.Reflection;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Node.Access;
-using TiKvActors.Node.Grpc.Services;
+using TiKvActors.Node.Grpc.Admission;
 using TiKvActors.Node.Web;
 using TiKvActors.Storage.Resources;
 
@@ -18,6 +21,11 @@ namespace TiKvActors.Node.Grpc;
 /// <summary>A port that serves gRPC with reflection and health checks, and HTTP endpoints beside it.</summary>
 internal sealed class GrpcServer : IAsyncDisposable
 {
+    /// <summary>The limit for health checks and reflection, whose requests the gRPC package reads itself.</summary>
+    private const int MaxBuiltInRequestBytes = 1 << 10;
+
+    private const int MaxHttpBodyBytes = 4 << 20;
+
     /// <summary>
     /// How long calls in progress may still take when the server stops. Their deadlines may be far away, and the actors
     /// that should answer may be gone.
@@ -63,17 +71,19 @@ internal sealed class GrpcServer : IAsyncDisposable
         builder.WebHost.ConfigureKestrel(kestrel => Limit(kestrel.Limits, settings));
         ListenOptions? endpoint = null;
         var configure = settings.Tls is { } tls ? WebServer.WithTls(tls, settings.Access, report) : Cleartext(builder);
-        builder.Listen(settings.Host, settings.Port, hostKey, portKey, options => configure(endpoint = options));
+        builder.Listen(settings.Host, settings.Port, hostKey, portKey, options =>
+        {
+            endpoint = options;
+            configure(options);
+            options.Use(serve => connection => settings.Admission.ServeAsync(connection, serve));
+        });
         Add(builder.Services, settings, services, isServing);
         var web = builder.Build();
         web.Use(NameUnknownMethodAsync);
-        if (settings.LargeCalls is { } turns)
-            web.Use(new UnaryAdmission(services.Select(s => s.Descriptor), turns, settings.Access).ServeAsync);
-        web.Use(serve => context => MemoryLimitedBodyReader.ServeAsync(context, serve, settings.ReceiveMemory));
+        web.Use(serve => context => LimitOtherCallsAsync(context, serve, settings.Admission));
         web.Use(serve => context => ServeUntilSentAsync(context, serve));
-        var guard = settings.Access is { } access ? new GrpcAuthorizer(access) : null;
         foreach (var service in services)
-            web.MapGrpcService(service.Define(guard, web.Lifetime.ApplicationStopping));
+            web.MapGrpcService(service.Define(settings, web.Lifetime.ApplicationStopping)).WithMetadata(service);
         web.MapGrpcHealthChecksService();
         web.MapGrpcReflectionService();
         endpoints?.Invoke(GuardEndpoints(web, settings));
@@ -96,6 +106,19 @@ internal sealed class GrpcServer : IAsyncDisposable
                 endpoints.Use(settings.Browsers.CheckUnlessProbeAsync).Use(guard.CheckAsync).Use(guard.RecordAsync)
         );
         return web.MapGroup("").WithMetadata(guard);
+    }
+
+    /// <summary>Limits the calls that no <see cref="GrpcService"/> serves.</summary>
+    private static Task LimitOtherCallsAsync(HttpContext context, RequestDelegate serve, PortAdmission admission)
+    {
+        var metadata = context.GetEndpoint()?.Metadata;
+        if (metadata?.GetMetadata<GrpcService>() is not null)
+            return serve(context);
+        if (metadata?.GetMetadata<GrpcMethodMetadata>() is { } grpc)
+            return admission.ServeAsync(context, serve, mayLeaveUnread: grpc.Method.Type == MethodType.DuplexStreaming);
+        if (context.Features.Get<IHttpMaxRequestBodySizeFeature>() is { IsReadOnly: false } limit)
+            limit.MaxRequestBodySize = MaxHttpBodyBytes;
+        return admission.ServeAsync(context, serve, mayLeaveUnread: true);
     }
 
     /// <summary>
@@ -141,10 +164,9 @@ internal sealed class GrpcServer : IAsyncDisposable
     {
         container.AddGrpc(options =>
         {
-            // The gRPC package adds the length of its header to this limit, in 32 bits: leave room for it.
-            options.MaxReceiveMessageSize = Math.Min(settings.MaxReceiveBytes, Array.MaxLength);
+            options.MaxReceiveMessageSize = MaxBuiltInRequestBytes;
             options.MaxSendMessageSize = null;
-            options.CompressionProviders = [new BoundedGzip(settings.MaxReceiveBytes)];
+            options.CompressionProviders = [new BoundedGzip(MaxBuiltInRequestBytes)];
             options.EnableDetailedErrors = true;
             options.ResponseCompressionAlgorithm = settings.CompressesResponses ? "gzip" : null;
         });
@@ -173,6 +195,7 @@ internal sealed class GrpcServer : IAsyncDisposable
     private static void Limit(KestrelServerLimits limits, GrpcSettings settings)
     {
         limits.Http2.MaxStreamsPerConnection = 1024;
+        limits.Http2.InitialStreamWindowSize = PortAdmission.WindowBytes;
         // A stream that waits unread (LargeMessageLimiter) must leave room for other calls, such as a client's health
         // checks. Kestrel renews a window only after half of it was read.
         limits.Http2.InitialConnectionWindowSize = 5 * limits.Http2.InitialStreamWindowSize;

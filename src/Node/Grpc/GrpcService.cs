@@ -2,7 +2,10 @@ using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using Grpc.Core;
 using TiKvActors.Node.Access;
+using TiKvActors.Node.Grpc.Admission;
+using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Serialization;
+using TiKvActors.Protocol.Tikvpb;
 
 namespace TiKvActors.Node.Grpc;
 
@@ -11,76 +14,142 @@ namespace TiKvActors.Node.Grpc;
 /// </summary>
 internal sealed record GrpcService(ServiceDescriptor Descriptor, Action<ServiceBinderBase> Bind)
 {
-    /// <param name="guard">Checks every call; null if the server checks no access.</param>
     /// <param name="stopping">Cancelled when the server stops, which ends all streams.</param>
-    public ServerServiceDefinition Define(GrpcAuthorizer? guard, CancellationToken stopping)
+    public ServerServiceDefinition Define(GrpcSettings settings, CancellationToken stopping)
     {
+        var guard = settings.Access is { } access ? new GrpcAuthorizer(access) : null;
         var definition = ServerServiceDefinition.CreateBuilder();
-        Bind(new Binder(definition, guard, new StreamCanceller(guard, stopping)));
+        Bind(new Binder(definition, settings, guard, new StreamCanceller(guard, stopping)));
         return definition.Build();
     }
 
     /// <summary>
-    /// Replaces the generated parsing of requests. That trusts the lengths in nested messages, so a hostile message can
-    /// make it allocate gigabytes.
+    /// Leaves all requests to a <see cref="RequestReader"/>. Each method is bound as if its client streamed, which is
+    /// the same on the wire, so the gRPC package calls the handler before it reads anything.
     /// </summary>
-    private sealed class Binder(ServerServiceDefinition.Builder definition, GrpcAuthorizer? guard, StreamCanceller ends)
-        : ServiceBinderBase
+    private sealed class Binder(
+        ServerServiceDefinition.Builder definition,
+        GrpcSettings settings,
+        GrpcAuthorizer? guard,
+        StreamCanceller ends
+    ) : ServiceBinderBase
     {
         public override void AddMethod<TRequest, TResponse>(
             Method<TRequest, TResponse> method,
             UnaryServerMethod<TRequest, TResponse>? handler
-        ) => definition.AddMethod(WithCheckedRequests(method), guard?.Wrap(method.FullName, handler!) ?? handler!);
+        )
+        {
+            var guarded = guard?.Wrap(method.FullName, handler!) ?? handler!;
+            var meter = MeterOf<TRequest>();
+            var isForRegion = typeof(TRequest).IsAssignableTo(typeof(IRegionRequest));
+            definition.AddMethod(WithType(method, MethodType.ClientStreaming), ServeAsync);
 
-        public override void AddMethod<TRequest, TResponse>(
-            Method<TRequest, TResponse> method,
-            ClientStreamingServerMethod<TRequest, TResponse>? handler
-        ) => definition.AddMethod(WithCheckedRequests(method), ends.Wrap(handler!));
+            async Task<TResponse> ServeAsync(IAsyncStreamReader<TRequest> unused, ServerCallContext call)
+            {
+                try
+                {
+                    var reader = await OpenAsync(call, isForRegion);
+                    var request = await reader.ReadSingleAsync(meter, takesTurns: isForRegion, call.CancellationToken);
+                    var response = await guarded((TRequest)request, call);
+                    reader.EndTurns();
+                    reader.Account.PayForResponse((IMessage)response);
+                    return response;
+                }
+                catch (RefusalException e) when (isForRegion)
+                {
+                    return (TResponse)e.Refusal.ToResponse(meter.Descriptor.Parser);
+                }
+            }
+        }
 
         public override void AddMethod<TRequest, TResponse>(
             Method<TRequest, TResponse> method,
             ServerStreamingServerMethod<TRequest, TResponse>? handler
-        ) => definition.AddMethod(WithCheckedRequests(method), ends.Wrap(handler!));
+        )
+        {
+            var guarded = ends.Wrap(handler!);
+            var meter = MeterOf<TRequest>();
+            definition.AddMethod(WithType(method, MethodType.DuplexStreaming), ServeAsync);
+
+            async Task ServeAsync(
+                IAsyncStreamReader<TRequest> unused,
+                IServerStreamWriter<TResponse> responses,
+                ServerCallContext call
+            )
+            {
+                var reader = await OpenAsync(call, isForRegions: false);
+                var request = await reader.ReadSingleAsync(meter, takesTurns: false, call.CancellationToken);
+                await guarded((TRequest)request, responses, call);
+            }
+        }
+
+        public override void AddMethod<TRequest, TResponse>(
+            Method<TRequest, TResponse> method,
+            ClientStreamingServerMethod<TRequest, TResponse>? handler
+        )
+        {
+            var guarded = ends.Wrap(handler!);
+            definition.AddMethod(method, ServeAsync);
+
+            async Task<TResponse> ServeAsync(IAsyncStreamReader<TRequest> unused, ServerCallContext call) =>
+                await guarded(await OpenStreamAsync<TRequest>(call), call);
+        }
 
         public override void AddMethod<TRequest, TResponse>(
             Method<TRequest, TResponse> method,
             DuplexStreamingServerMethod<TRequest, TResponse>? handler
-        ) => definition.AddMethod(WithCheckedRequests(method), ends.Wrap(handler!));
-
-        private static Method<TRequest, TResponse> WithCheckedRequests<TRequest, TResponse>(
-            Method<TRequest, TResponse> method
         )
-            where TRequest : class
-            where TResponse : class
         {
-            var message = ((IMessage)Activator.CreateInstance<TRequest>()).Descriptor;
-            var marshaller = Marshallers.Create(method.RequestMarshaller.ContextualSerializer, context =>
-                (TRequest)Parse(message, context)
-            );
-            return new Method<TRequest, TResponse>(
-                method.Type,
-                method.ServiceName,
-                method.Name,
-                marshaller,
-                method.ResponseMarshaller
-            );
+            var guarded = ends.Wrap(handler!);
+            definition.AddMethod(method, ServeAsync);
+
+            async Task ServeAsync(
+                IAsyncStreamReader<TRequest> unused,
+                IServerStreamWriter<TResponse> responses,
+                ServerCallContext call
+            ) => await guarded(await OpenStreamAsync<TRequest>(call), responses, call);
         }
 
-        private static IMessage Parse(MessageDescriptor message, DeserializationContext context)
+        private static ProtobufMeter MeterOf<T>() =>
+            ProtobufMeter.Of(((IMessage)Activator.CreateInstance<T>()!).Descriptor);
+
+        private static Method<TRequest, TResponse> WithType<TRequest, TResponse>(
+            Method<TRequest, TResponse> method,
+            MethodType type
+        ) => new(type, method.ServiceName, method.Name, method.RequestMarshaller, method.ResponseMarshaller);
+
+        private async ValueTask<RequestStream<T>> OpenStreamAsync<T>(ServerCallContext call)
+            where T : class => new(await OpenAsync(call, typeof(T) == typeof(BatchCommandsRequest)), MeterOf<T>());
+
+        /// <summary>Creates the reader of a call. It is disposed of when the call's last byte is sent.</summary>
+        private async ValueTask<RequestReader> OpenAsync(ServerCallContext call, bool isForRegions)
         {
-            try
-            {
-                return message.Parse(context.PayloadAsReadOnlySequence());
-            }
-            catch (InvalidDataException e)
-            {
-                throw new RpcException(
-                    new Status(
-                        StatusCode.Internal,
-                        $"a message of {context.PayloadLength} bytes cannot be parsed: {e.Message}"
-                    )
-                );
-            }
+            var http = call.GetHttpContext();
+            var caller = CallerIdentification.Of(http);
+            if (settings.Access is { } access)
+                await access.WaitForRulesAsync(caller);
+            var account = new CallAccount(settings.Admission, caller, call.Method, isForRegions);
+            var reader = new RequestReader(http, account, settings.MaxReceiveBytes, settings.Admission.Time);
+            http.Response.RegisterForDispose(reader);
+            http.Features.Set(reader);
+            account.TakeBuffers(PortAdmission.CallBytes);
+            return reader;
+        }
+    }
+
+    private sealed class RequestStream<T>(RequestReader reader, ProtobufMeter meter) : IAsyncStreamReader<T>
+        where T : class
+    {
+        private T? _current;
+
+        public T Current => _current ?? throw new InvalidOperationException("the stream has no current request");
+
+        public async Task<bool> MoveNext(CancellationToken cancellationToken)
+        {
+            // The previous request no longer pays for its memory.
+            _current = null;
+            _current = (T?)await reader.ReadNextAsync(meter, cancellationToken);
+            return _current is not null;
         }
     }
 }

@@ -1,7 +1,6 @@
 using TiKvActors.Node.Access;
-using TiKvActors.Node.Grpc.Services;
+using TiKvActors.Node.Grpc.Admission;
 using TiKvActors.Node.Web;
-using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Node.Grpc;
 
@@ -11,8 +10,8 @@ internal sealed record GrpcSettings(string Host, int Port)
     /// <summary>The longest request in bytes, before it is inflated and after.</summary>
     public int MaxReceiveBytes { get; init; } = int.MaxValue;
 
-    /// <summary>The memory for requests that have partly arrived. The ports of a node share it.</summary>
-    public MemoryQuota ReceiveMemory { get; init; } = new(long.MaxValue);
+    /// <summary>The budgets of the callers. The ports of a node share them.</summary>
+    public PortAdmission Admission { get; init; } = PortAdmission.Unlimited;
 
     /// <summary>Whether responses are compressed for clients that accept it.</summary>
     public bool CompressesResponses { get; init; }
@@ -27,8 +26,5 @@ internal sealed record GrpcSettings(string Host, int Port)
     internal CrossSiteGuard Browsers { get; init; } = new([]);
 
     /// <summary>The access control of the node; null for a port that only the node's own process can reach.</summary>
-    internal NodeAccessControl? Access { get; init; }
-
-    /// <summary>Limits the large unary requests to regions; null for no limit.</summary>
-    internal LargeMessageLimiter? LargeCalls { get; init; }
+    internal NodeAccessControl? Access => Admission.Access;
 }

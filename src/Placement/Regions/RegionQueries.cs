@@ -11,6 +11,12 @@ namespace TiKvActors.Placement.Regions;
 /// <summary>Tells clients which regions have their keys, and which peers lead them.</summary>
 internal sealed class RegionQueries(RegionTable regions)
 {
+    /// <summary>
+    /// The number of unknown ids that get an empty entry in a response; further ones get none. A client can choose ids
+    /// whose hash codes collide in the response's map.
+    /// </summary>
+    private const int MaxUnknownIds = 256;
+
     public void GetByKey(GetRegionRequest request, PdCall<GetRegionResponse> call) =>
         Respond(call.Response, regions.FindByKey(request.RegionKey));
 
@@ -25,11 +31,15 @@ internal sealed class RegionQueries(RegionTable regions)
         var response = call.Response;
         response.KeyIdMap.AddRange(request.Keys.Select(key => Add(regions.FindByKey(key))));
         response.PrevKeyIdMap.AddRange(request.PrevKeys.Select(key => Add(regions.FindPrevious(key))));
+        var unknownIds = new List<ulong>();
         foreach (var id in request.Ids)
         {
-            if (Add(regions.Find(id)) == 0)
-                response.RegionsById[id] = new RegionResponse();
+            if (Add(regions.Find(id)) == 0 && unknownIds.Count < MaxUnknownIds)
+                unknownIds.Add(id);
         }
+
+        foreach (var id in unknownIds)
+            response.RegionsById[id] = new RegionResponse();
 
         ulong Add(TrackedRegion? info)
         {
@@ -111,8 +121,10 @@ internal sealed class RegionQueries(RegionTable regions)
     {
         var covered = range.StartKey;
         var isWhole = true;
-        foreach (var info in regions.Scan(range.StartKey, range.EndKey, limit: 0))
+        foreach (var info in regions.From(range.StartKey))
         {
+            if (!range.EndKey.IsEmpty && KeyRanges.Compare(info.Region.StartKey, range.EndKey) >= 0)
+                break;
             isWhole &= KeyRanges.Compare(info.Region.StartKey, covered) <= 0;
             covered = info.Region.EndKey;
             if (response.Regions.LastOrDefault()?.Region_.Id != info.Id)

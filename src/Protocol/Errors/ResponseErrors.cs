@@ -22,6 +22,16 @@ internal static class ResponseErrors
         }
     }
 
+    /// <summary>Makes a response say that the request is refused, such that no client takes it for a result.</summary>
+    public static IRegionResponse WithRefusal(this IRegionResponse response, string reason)
+    {
+        // Raw scans and batch gets have no field for an error, and client-go treats a pair with an error as an absent
+        // key.
+        if (response is IPairsResponse and not IKeyErrorResponse)
+            response.RegionError = RegionErrors.Other(reason);
+        return response.WithError(reason);
+    }
+
     /// <summary>Makes a response say that the request has failed as a whole because of one key.</summary>
     public static IRegionResponse WithError(this IRegionResponse response, KeyError error)
     {

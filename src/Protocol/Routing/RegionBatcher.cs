@@ -19,7 +19,7 @@ internal readonly record struct BatchKey(int Index, ByteString RequestKey, int B
     /// </summary>
     public static void TakeValues(IReadOnlyList<BatchKey> share, IEnumerable<KvPair> pairs, byte[]?[] values)
     {
-        var found = new Dictionary<ByteString, ByteString>();
+        var found = new Dictionary<ByteString, ByteString>(SeededHashComparer.Instance);
         foreach (var pair in pairs)
             found[pair.Key] = pair.Value;
         foreach (var item in share)

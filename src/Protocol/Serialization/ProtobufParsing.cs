@@ -1,7 +1,5 @@
-using System.Buffers;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
-using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Protocol.Serialization;
 
@@ -17,7 +15,7 @@ internal static class ProtobufParsing
         where T : IMessage<T>
     {
         if (ProtobufLengths.MayOverflow(bytes))
-            ProtobufLengths.Check(bytes, parser.ParseFrom([]).Descriptor);
+            ProtobufMeter.Of(parser.ParseFrom([]).Descriptor).Measure(bytes);
         try
         {
             return parser.ParseFrom(bytes);
@@ -35,7 +33,7 @@ internal static class ProtobufParsing
     public static IMessage Parse(this MessageDescriptor message, ReadOnlySpan<byte> bytes)
     {
         if (ProtobufLengths.MayOverflow(bytes))
-            ProtobufLengths.Check(bytes, message);
+            ProtobufMeter.Of(message).Measure(bytes);
         try
         {
             return message.Parser.ParseFrom(bytes);
@@ -45,35 +43,15 @@ internal static class ProtobufParsing
             throw new InvalidDataException($"{bytes.Length} bytes cannot be parsed as {message.Name}: {e.Message}", e);
         }
     }
-
-    /// <inheritdoc cref="Parse(MessageDescriptor,ReadOnlySpan{byte})"/>
-    public static IMessage Parse(this MessageDescriptor message, in ReadOnlySequence<byte> bytes)
-    {
-        if (bytes.IsSingleSegment)
-            return message.Parse(bytes.FirstSpan);
-        var length = (int)bytes.Length;
-        var whole = ArrayPool<byte>.Shared.Rent(length);
-        try
-        {
-            bytes.CopyTo(whole);
-            return message.Parse(whole.AsSpan(0, length));
-        }
-        finally
-        {
-            ArrayPool<byte>.Shared.Return(whole);
-        }
-    }
 }
 
 /// <summary>
-/// Checks the lengths of fields before the Protobuf library parses a message. The library adds a field's length to its
-/// position in 32 bits. A length near 2^31 in a nested message makes that overflow. The parser then no longer knows
+/// Finds messages whose lengths <see cref="ProtobufMeter"/> must check. The Protobuf library adds a field's length to
+/// its position in 32 bits. A length near 2^31 in a nested message makes that overflow. The parser then no longer knows
 /// where the message ends, allocates as much memory as later bytes ask for, and reads beyond its buffer.
 /// </summary>
 internal static class ProtobufLengths
 {
-    private const int MaximumDepth = 100;
-
     /// <summary>Larger messages always get the full check, because the quick one doesn't cover them.</summary>
     private const int LargestForFastCheck = 1 << 25;
 
@@ -109,61 +87,4 @@ internal static class ProtobufLengths
         | (varint[2] & 0x7F) << 14
         | (varint[3] & 0x7F) << 21
         | (varint[4] & 7) << 28;
-
-    /// <exception cref="InvalidDataException">
-    /// A field ends after the message that contains it, or the bytes are not a field.
-    /// </exception>
-    public static void Check(ReadOnlySpan<byte> bytes, MessageDescriptor message, int depth = 0)
-    {
-        if (depth == MaximumDepth)
-            throw new InvalidDataException($"messages are nested more than {MaximumDepth} levels deep");
-        while (!bytes.IsEmpty)
-        {
-            var tag = ReadVarint(ref bytes);
-            switch (tag & 7)
-            {
-                case 0:
-                    ReadVarint(ref bytes);
-                    break;
-                case 1:
-                    Take(ref bytes, 8);
-                    break;
-                case 2:
-                    var content = Take(ref bytes, ReadVarint(ref bytes));
-                    if (
-                        tag >> 3 <= int.MaxValue
-                        && message.FindFieldByNumber((int)(tag >> 3)) is { FieldType: FieldType.Message } field
-                    )
-                        Check(content, field.MessageType, depth + 1);
-                    break;
-                case 5:
-                    Take(ref bytes, 4);
-                    break;
-                default:
-                    throw new InvalidDataException(
-                        $"{message.Name} has a field of wire type {tag & 7}, which is not supported"
-                    );
-            }
-        }
-    }
-
-    private static ReadOnlySpan<byte> Take(ref ReadOnlySpan<byte> bytes, ulong count)
-    {
-        if (count > (ulong)bytes.Length)
-            throw new InvalidDataException(
-                $"a field has a length of {count} bytes, but only {bytes.Length} bytes are left"
-            );
-        var taken = bytes[..(int)count];
-        bytes = bytes[(int)count..];
-        return taken;
-    }
-
-    private static ulong ReadVarint(ref ReadOnlySpan<byte> bytes)
-    {
-        var length = Varint.Read(bytes, out var value);
-        if (length == 0)
-            throw new InvalidDataException("an integer has more than 10 bytes, or its end is missing");
-        bytes = bytes[length..];
-        return value;
-    }
 }

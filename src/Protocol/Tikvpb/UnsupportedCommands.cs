@@ -16,9 +16,12 @@ internal static class UnsupportedCommands
     /// A response without a case if the command is newer than this binary: an empty message of its case would mean
     /// success.
     /// </returns>
-    public static BatchCommandsResponse.Types.Response Respond(BatchCommandsRequest.Types.Request request)
+    public static BatchCommandsResponse.Types.Response Respond(BatchCommandsRequest.Types.Request request) =>
+        Respond(CaseOf(request));
+
+    /// <summary>Returns the response to the command with this field number.</summary>
+    public static BatchCommandsResponse.Types.Response Respond(int command)
     {
-        var command = CaseOf(request);
         var body = command switch
         {
             5 => Field(2, Text("Import")),

@@ -5,10 +5,24 @@ namespace TiKvActors.Storage.Resources;
 /// </summary>
 internal sealed class MemoryQuota(long limitBytes)
 {
+    /// <summary>A share may hold this many times the bytes that remain free.</summary>
+    private const int ShareFactor = 3;
+
+    private MemoryQuota? _whole;
     private long _bytes;
 
     /// <summary>The bytes that are taken now.</summary>
     public long Bytes => Volatile.Read(ref _bytes);
+
+    /// <summary>The most bytes that can ever be taken.</summary>
+    public long Capacity => _whole is null ? limitBytes : limitBytes / (ShareFactor + 1) * ShareFactor;
+
+    /// <summary>
+    /// Creates one tenant's share of this quota. It can take three quarters of what all others leave, so some memory
+    /// always remains for the next tenant. See Choudhury and Hahne, "Dynamic Queue Length Thresholds for Shared-Memory
+    /// Packet Switches" (1998).
+    /// </summary>
+    public MemoryQuota CreateShare() => new(limitBytes) { _whole = this };
 
     /// <param name="upTo">
     /// The fraction of the quota that may be taken afterwards. The rest is left to more urgent users.
@@ -16,11 +30,31 @@ internal sealed class MemoryQuota(long limitBytes)
     /// <returns>False if there are not enough free bytes. Nothing is taken then.</returns>
     public bool TryTake(long bytes, double upTo = 1)
     {
-        if (Interlocked.Add(ref _bytes, bytes) <= limitBytes * upTo)
+        var limit = Math.Ceiling(limitBytes * upTo);
+        if (_whole is null)
+            return TryAdd(bytes, limit);
+        var held = Interlocked.Add(ref _bytes, bytes);
+        if (_whole.TryAdd(bytes, limit - (held / ShareFactor)))
             return true;
-        Release(bytes);
+        Interlocked.Add(ref _bytes, -bytes);
         return false;
     }
 
-    public void Release(long bytes) => Interlocked.Add(ref _bytes, -bytes);
+    public void Release(long bytes)
+    {
+        Interlocked.Add(ref _bytes, -bytes);
+        _whole?.Release(bytes);
+    }
+
+    /// <summary>Never exceeds the limit, even briefly: one user's failed attempt must not fail another's.</summary>
+    private bool TryAdd(long bytes, double limit)
+    {
+        for (var taken = Bytes; taken + bytes <= limit; taken = Bytes)
+        {
+            if (Interlocked.CompareExchange(ref _bytes, taken + bytes, taken) == taken)
+                return true;
+        }
+
+        return false;
+    }
 }

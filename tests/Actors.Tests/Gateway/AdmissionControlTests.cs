@@ -1,4 +1,7 @@
+using Google.Protobuf;
+using TiKvActors.Actors.Gateway;
 using TiKvActors.Actors.Routing;
+using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Actors.Tests.Gateway;
 
@@ -29,12 +32,39 @@ public sealed class AdmissionControlTests
     }
 
     [Fact]
-    public void Request_of_any_size_is_admitted_when_it_is_the_only_one()
+    public void Request_of_any_size_is_admitted_beside_small_ones_only()
     {
         var admission = new AdmissionControl(3, 100);
         Assert.True(admission.TryEnter(1_000));
-        Assert.False(admission.TryEnter(1));
+        Assert.False(admission.TryEnter(26));
+        Assert.True(admission.TryEnter(1));
         admission.Leave(1_000);
         Assert.True(admission.TryEnter(100));
+    }
+
+    [Theory]
+    [InlineData(64, 64_000)]
+    [InlineData(64_000, 640)]
+    public void Each_tenant_leaves_room_for_the_next(int limit, int byteLimit)
+    {
+        var admission = new AdmissionControl(limit, byteLimit);
+        Assert.Equal([48, 12, 3, 1], new[] { "a", "b", "c", null }.Select(Fill).ToList());
+        admission.For("a").Leave(10);
+        Assert.Equal(0, Fill("a"));
+        Assert.Equal(63, admission.InFlight);
+
+        int Fill(string? tenant) => Enumerable.Range(0, 100).Count(_ => admission.For(tenant).TryEnter(10));
+    }
+
+    [Fact]
+    public void Prewrite_pays_for_each_mutation_and_for_the_primary_key_in_its_lock()
+    {
+        var prewrite = new PrewriteRequest
+        {
+            PrimaryLock = ByteString.CopyFrom(new byte[8_000]),
+            Mutations = { Enumerable.Repeat(new Mutation(), 1_000) },
+        };
+        Assert.InRange(RequestCost.OfData(prewrite), 8_000_000, 8_100_000);
+        Assert.InRange(RequestCost.OfElements(prewrite), 100_000, 200_000);
     }
 }

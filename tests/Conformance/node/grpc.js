@@ -158,7 +158,7 @@ test('messages at and above the limit', async () => {
   for (const [kind, call] of Object.entries(every)) {
     const seen = await call(limited, { payload: bytes(settings.maxReceiveBytes) });
     assert.equal(seen.code, 8, kind);
-    assert.match(seen.details, /^Received message exceeds the maximum/, kind);
+    assert.match(seen.details, /^request too large: .* the limit is/, kind);
   }
 });
 

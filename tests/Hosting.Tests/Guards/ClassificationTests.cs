@@ -37,7 +37,7 @@ public sealed class ClassificationTests(SecuredCluster cluster)
             .Select(property => (ServiceDescriptor)property!.GetValue(null)!),
     ];
 
-    private static IEnumerable<MethodDescriptor> Methods => _services.SelectMany(service => service.Methods);
+    internal static IEnumerable<MethodDescriptor> Methods => _services.SelectMany(service => service.Methods);
 
     [Fact]
     public void Every_call_is_classified() =>
@@ -121,9 +121,9 @@ public sealed class ClassificationTests(SecuredCluster cluster)
         Assert.True(called > 70, $"{called} calls");
     }
 
-    private static string PathOf(MethodDescriptor method) => $"/{method.Service.FullName}/{method.Name}";
+    internal static string PathOf(MethodDescriptor method) => $"/{method.Service.FullName}/{method.Name}";
 
-    private static AccessLevel LevelOf(MethodDescriptor method) =>
+    internal static AccessLevel LevelOf(MethodDescriptor method) =>
         method.InputType.Parser.ParseFrom(ByteString.Empty) is IRegionRequest request
             ? KvAccessRule.Of(request, hasKeyspaces: true).AccessLevel
             : RpcAccessRules.Of(PathOf(method), request: null).AccessLevel;

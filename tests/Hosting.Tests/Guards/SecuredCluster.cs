@@ -20,14 +20,18 @@ public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
     private readonly List<TikvClient> _clients = [];
     private readonly List<IDisposable> _connections = [];
     private string _arguments = "--stores 1";
+    private IReadOnlyDictionary<string, string>? _environment;
 
     public TikvClient Admin => _clients[0];
 
     internal PlaygroundProcess Playground { get; private set; } = null!;
 
-    public static async Task<SecuredCluster> StartAsync(string arguments)
+    public static async Task<SecuredCluster> StartAsync(
+        string arguments,
+        IReadOnlyDictionary<string, string>? environment = null
+    )
     {
-        var cluster = new SecuredCluster { _arguments = arguments };
+        var cluster = new SecuredCluster { _arguments = arguments, _environment = environment };
         await cluster.InitializeAsync();
         return cluster;
     }
@@ -39,7 +43,8 @@ public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
     public async Task InitializeAsync()
     {
         Playground = await PlaygroundProcess.StartAsync(
-            $"--tls --data \"{_directory.Path}\" --set tikv.management.data=write {_arguments}"
+            $"--tls --data \"{_directory.Path}\" --set tikv.management.data=write {_arguments}",
+            environment: _environment
         );
         Client("admin");
         string[] commands =

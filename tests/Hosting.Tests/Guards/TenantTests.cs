@@ -34,6 +34,23 @@ public sealed class TenantTests(SecuredCluster cluster)
         Assert.Contains("tkv cert create node", refusal.Status.Detail);
     }
 
+    /// <summary>Each message claims a megabyte, and turns out to be damaged (status 13) if the node goes on.</summary>
+    [Theory]
+    [InlineData("0000100000")]
+    [InlineData("010000000400001000")]
+    public async Task Caller_without_grants_is_denied_before_its_message_is_read_or_decompressed(string frame)
+    {
+        Assert.Equal("7", await SendAsync("stranger"));
+        Assert.Equal("13", await SendAsync("shop"));
+
+        async Task<string> SendAsync(string user)
+        {
+            var http = cluster.Http(user, Ports.Store);
+            var body = Convert.FromHexString(frame);
+            return (await HostileTenantTests.SendAsync(http, "/tikvpb.Tikv/BatchCommands", body)).Status;
+        }
+    }
+
     [Fact]
     public async Task Tenant_uses_its_own_keyspace_and_no_other()
     {

@@ -2,6 +2,7 @@ using Akka.Actor;
 using Google.Protobuf;
 using Grpc.Core;
 using TiKvActors.Actors.Gateway;
+using TiKvActors.Node.Grpc.Admission;
 using TiKvActors.Node.Grpc.Services;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
@@ -35,7 +36,7 @@ public sealed class BatchCommandsStreamTests : IAsyncLifetime
         );
         // A second batch could find the stream full already.
         var requests = Batch(0, Gets, new RawGetRequest());
-        requests.MergeFrom(Batch(Gets, Gets, new RawPutRequest()));
+        requests.Admitted.MergeFrom(Batch(Gets, Gets, new RawPutRequest()).Admitted);
         await stream.SubmitAsync(requests, CancellationToken.None);
         await Eventually.TrueAsync(() => stream.IsAnswered, "everything is answered");
         await Eventually.TrueAsync(() => !stream.HasRoom, "answers do not hold up requests");
@@ -103,12 +104,37 @@ public sealed class BatchCommandsStreamTests : IAsyncLifetime
         Assert.Equal(StatusCode.Unavailable, refusal.StatusCode);
     }
 
-    private static BatchCommandsRequest Batch(int first, int count, IMessage request) =>
-        new()
-        {
-            RequestIds = { Enumerable.Range(first, count).Select(i => (ulong)i) },
-            Requests = { Enumerable.Repeat(BatchCommandsCases.ToRequest(request), count) },
-        };
+    [Fact]
+    public async Task Request_keeps_its_memory_and_refusals_block_the_stream_until_the_client_reads()
+    {
+        var stream = new BatchCommandsStream(
+            _system,
+            _system.ActorOf(Props.Create(() => new Store())),
+            new MemoryAccount(_memory)
+        );
+        var requests = new MemoryQuota(100);
+        using var account = new MemoryAccount(requests);
+        Assert.True(account.TryTake(100));
+        var part = Batch(0, 1, new RawPutRequest());
+        part.Charges.Add(new RequestCharge(0, account, 100, ObjectsTurn: null, MessageTurn: null));
+        part.Refuse(1, new());
+
+        await stream.SubmitAsync(part, CancellationToken.None);
+        await Eventually.TrueAsync(() => stream.IsAnswered, "everything is answered");
+        Assert.Equal((100, false), (requests.Bytes, stream.HasRoom));
+
+        stream.End();
+        await stream.TakeAllAsync(_ => Task.CompletedTask, CancellationToken.None);
+        Assert.Equal((0, true), (requests.Bytes, stream.HasRoom));
+    }
+
+    private static BatchPart Batch(int first, int count, IMessage request)
+    {
+        var part = new BatchPart(tenant: null, count);
+        foreach (var id in Enumerable.Range(first, count))
+            part.Admit((ulong)id, BatchCommandsCases.ToRequest(request), objectBytes: 0);
+        return part;
+    }
 
     /// <summary>A store that answers reads with large values, and sends a separate response to each request.</summary>
     private sealed class Store : UntypedActor

@@ -1,9 +1,7 @@
-using System.Buffers.Binary;
-using System.IO.Pipelines;
 using Akka.Configuration;
 using Google.Protobuf;
 using Grpc.Core;
-using TiKvActors.Node.Grpc.Services;
+using TiKvActors.Node.Grpc.Admission;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
 
@@ -79,15 +77,6 @@ public sealed class LargeMessageLimiterTests
         }
     }
 
-    private static async Task<IDisposable?> AnnounceAsync(LargeMessageLimiter batches, int bytes)
-    {
-        var header = new byte[5];
-        BinaryPrimitives.WriteInt32BigEndian(header.AsSpan(1), bytes);
-        var body = new Pipe();
-        await body.Writer.WriteAsync(header);
-        var turn = await batches.WaitForTurnAsync(body.Reader, CancellationToken.None).AsTask().WaitAsync(_timeout);
-        Assert.True(body.Reader.TryRead(out var unread));
-        Assert.Equal(header.Length, unread.Buffer.Length);
-        return turn;
-    }
+    private static Task<IDisposable?> AnnounceAsync(LargeMessageLimiter batches, int bytes) =>
+        batches.WaitForTurnAsync(bytes, CancellationToken.None).AsTask().WaitAsync(_timeout);
 }

@@ -3,6 +3,8 @@ using System.Threading.Channels;
 using Akka.Actor;
 using Grpc.Core;
 using TiKvActors.Actors.Gateway;
+using TiKvActors.Node.Grpc.Admission;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Storage.Resources;
 
@@ -23,18 +25,20 @@ internal sealed class BatchCommandsStream
 
     private const string Stopped = "the store has stopped or is restarting";
 
-    private readonly Channel<(MemoryTrackedResponses Responses, int Bytes)> _responses = Channel.CreateUnbounded<(
-        MemoryTrackedResponses,
-        int
-    )>(new UnboundedChannelOptions { SingleReader = true, SingleWriter = true });
+    private readonly Channel<Unsent> _responses = Channel.CreateUnbounded<Unsent>(
+        new UnboundedChannelOptions { SingleReader = true, SingleWriter = true }
+    );
     private readonly SemaphoreSlim _room = new(0);
     private readonly ResponseBacklog _backlog = new();
-    private readonly ConcurrentDictionary<ulong, IDisposable> _turns = new();
+    private readonly ConcurrentDictionary<ulong, RequestCharge> _charges = new(SeededHashComparer.Instance);
     private readonly MemoryAccount _memory;
     private readonly IActorRef _kv;
     private readonly IActorRef _actor;
     private int _open;
     private int _unanswered;
+
+    /// <summary>Refusals have paid for no memory, so the stream has only one batch of them at a time.</summary>
+    private volatile BatchCommandsResponse? _unsentRefusals;
 
     /// <param name="memory">
     /// The account of the responses. The caller disposes it, which releases those that were never taken.
@@ -55,37 +59,30 @@ internal sealed class BatchCommandsStream
         }
     }
 
-    /// <summary>
-    /// Releases a slot of <see cref="LargeMessageLimiter"/> when the batch's largest request is answered. Call it
-    /// before the batch is submitted.
-    /// </summary>
-    public void EndWhenAnswered(BatchCommandsRequest batch, IDisposable turn)
-    {
-        var requests = batch
-            .RequestIds.Zip(batch.Requests, (id, request) => (Id: id, Bytes: request.CalculateSize()))
-            .ToList();
-        if (requests.Count == 0)
-            turn.Dispose();
-        else
-            _turns[requests.MaxBy(request => request.Bytes).Id] = turn;
-    }
-
-    /// <param name="refusals">The responses to further requests, which don't go to the gateway.</param>
-    public async Task SubmitAsync(
-        BatchCommandsRequest batch,
-        CancellationToken cancellation,
-        BatchCommandsResponse? refusals = null
-    )
+    /// <exception cref="RpcException">INVALID_ARGUMENT: two requests in progress have the same id.</exception>
+    public async Task SubmitAsync(BatchPart part, CancellationToken cancellation)
     {
         while (!HasRoom)
             await _room.WaitAsync(cancellation);
+        foreach (var charge in part.Charges)
+        {
+            if (!_charges.TryAdd(charge.Id, charge))
+                throw RpcErrors.Of(StatusCode.InvalidArgument, $"two requests in progress have the id {charge.Id}");
+        }
+
+        var batch = part.Admitted;
+        var refusals = part.Refusals;
+        _unsentRefusals = refusals;
         var count = batch.RequestIds.Count + (refusals?.RequestIds.Count ?? 0);
         Interlocked.Add(ref _open, count);
         Interlocked.Add(ref _unanswered, count);
         if (refusals is not null)
             _actor.Tell(new MemoryTrackedResponses(refusals, ReservedBytes: 0));
         if (batch.RequestIds.Count > 0)
-            _kv.Tell(new MemoryTrackedRequest(batch, _memory), _actor);
+            _kv.Tell(
+                new MemoryTrackedRequest(batch, _memory) { Tenant = part.Tenant, ObjectBytes = part.ObjectBytes },
+                _actor
+            );
     }
 
     /// <summary>
@@ -102,11 +99,14 @@ internal sealed class BatchCommandsStream
     /// </exception>
     public async Task TakeAllAsync(Func<BatchCommandsResponse, Task> send, CancellationToken cancellation)
     {
-        await foreach (var ((batch, reserved), bytes) in _responses.Reader.ReadAllAsync(cancellation))
+        await foreach (var ((batch, reserved), bytes, charges) in _responses.Reader.ReadAllAsync(cancellation))
         {
             await send(batch);
             _memory.Release(reserved);
             _backlog.Remove(bytes);
+            charges?.ForEach(charge => charge.Release());
+            if (ReferenceEquals(batch, _unsentRefusals))
+                _unsentRefusals = null;
             Interlocked.Add(ref _open, -batch.RequestIds.Count);
             if (HasRoom && _room.CurrentCount == 0)
                 _room.Release();
@@ -114,18 +114,15 @@ internal sealed class BatchCommandsStream
     }
 
     /// <summary>Whether one more batch may be submitted.</summary>
-    internal bool HasRoom => Volatile.Read(ref _open) < MaxOpen && !_backlog.IsLarge;
+    internal bool HasRoom => Volatile.Read(ref _open) < MaxOpen && !_backlog.IsLarge && _unsentRefusals is null;
 
     /// <summary>Whether all submitted requests are answered, even if the client has not taken the responses.</summary>
     internal bool IsAnswered => Volatile.Read(ref _unanswered) == 0;
 
     private void Enqueue(MemoryTrackedResponses responses)
     {
-        foreach (var id in responses.Batch.RequestIds)
-        {
-            _turns.TryRemove(id, out var turn);
-            turn?.Dispose();
-        }
+        var charges = TakeCharges(responses.Batch);
+        charges?.ForEach(charge => charge.EndTurns());
         var bytes = _backlog.Add(responses.Batch, out var areReadsRefused);
         if (areReadsRefused)
         {
@@ -133,9 +130,28 @@ internal sealed class BatchCommandsStream
             responses = responses with { ReservedBytes = 0 };
         }
 
-        _responses.Writer.TryWrite((responses, bytes));
+        _responses.Writer.TryWrite(new Unsent(responses, bytes, charges));
         Interlocked.Add(ref _unanswered, -responses.Batch.RequestIds.Count);
     }
+
+    /// <returns>Null if the answered requests were free or refused.</returns>
+    private List<RequestCharge>? TakeCharges(BatchCommandsResponse responses)
+    {
+        if (ReferenceEquals(responses, _unsentRefusals))
+            return null;
+        List<RequestCharge>? charges = null;
+        foreach (var id in responses.RequestIds)
+        {
+            if (!_charges.TryRemove(id, out var charge))
+                continue;
+            charges ??= [];
+            charges.Add(charge);
+        }
+
+        return charges;
+    }
+
+    private readonly record struct Unsent(MemoryTrackedResponses Responses, int Bytes, List<RequestCharge>? Charges);
 
     private sealed class Ended
     {

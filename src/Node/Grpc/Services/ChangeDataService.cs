@@ -4,6 +4,7 @@ using Grpc.Core;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Cluster.Access;
 using TiKvActors.Node.Access;
+using TiKvActors.Node.Grpc.Admission;
 using TiKvActors.Protocol.Cdcpb;
 using TiKvActors.Regions.Feeds;
 
@@ -17,7 +18,7 @@ internal sealed class ChangeDataService(ActorBridge actors) : ChangeData.ChangeD
         IServerStreamWriter<ChangeDataEvent> responseStream,
         ServerCallContext context
     ) =>
-        new Connection(actors.Feeds, StreamAuthorization.Of(context)).RunAsync(
+        new Connection(actors.Feeds, StreamAuthorization.Of(context), RequestReader.Of(context)).RunAsync(
             requestStream,
             responseStream,
             context.CancellationToken
@@ -38,7 +39,7 @@ internal sealed class ChangeDataService(ActorBridge actors) : ChangeData.ChangeD
             : EventFeed(requestStream, responseStream, context);
     }
 
-    private sealed class Connection(IActorRef feeds, StreamAuthorization? permit) : IFeedClient
+    private sealed class Connection(IActorRef feeds, StreamAuthorization? permit, RequestReader reader) : IFeedClient
     {
         private const int MaxWaitingRequests = 64;
 
@@ -93,10 +94,22 @@ internal sealed class ChangeDataService(ActorBridge actors) : ChangeData.ChangeD
                 )
                     _batchesResolved = version >= _firstWithBatches;
                 await _room.WaitAsync(cancellation);
+                var reserved = reader.KeepRequest();
                 feeds.Tell(
-                    new FeedMessage.Request(this, requests.Current, () => _room.Release(), Authorize(requests.Current))
+                    new FeedMessage.Request(
+                        this,
+                        requests.Current,
+                        () => Release(reserved),
+                        Authorize(requests.Current)
+                    )
                 );
             }
+        }
+
+        private void Release(long reservedBytes)
+        {
+            reader.Account.Memory.Release(reservedBytes);
+            _room.Release();
         }
 
         private string? Authorize(ChangeDataRequest request) =>

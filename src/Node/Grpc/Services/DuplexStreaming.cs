@@ -1,6 +1,7 @@
 using System.Threading.Channels;
 using Grpc.Core;
 using TiKvActors.Node.Access;
+using TiKvActors.Node.Grpc.Admission;
 
 namespace TiKvActors.Node.Grpc.Services;
 
@@ -25,7 +26,8 @@ internal static class DuplexStreaming
     )
         where TRequest : class
     {
-        var open = Channel.CreateBounded<Task<TResponse>>(
+        var reader = RequestReader.Of(context);
+        var open = Channel.CreateBounded<(Task<TResponse> Reply, long ReservedBytes)>(
             new BoundedChannelOptions(MaxOpen) { AllowSynchronousContinuations = true }
         );
         await RunAsync(context.CancellationToken, ReadAsync, WriteAsync).ConfigureAwait(false);
@@ -37,7 +39,7 @@ internal static class DuplexStreaming
                 if (StreamAuthorization.Of(context) is { } permit)
                     await permit.ThrottleAsync(requests.Current, cancellation).ConfigureAwait(false);
                 var reply = ask(requests.Current);
-                await open.Writer.WriteAsync(reply, cancellation).ConfigureAwait(false);
+                await open.Writer.WriteAsync((reply, reader.KeepRequest()), cancellation).ConfigureAwait(false);
             }
 
             open.Writer.Complete();
@@ -45,11 +47,12 @@ internal static class DuplexStreaming
 
         async Task WriteAsync(CancellationToken cancellation)
         {
-            await foreach (var reply in open.Reader.ReadAllAsync(cancellation).ConfigureAwait(false))
+            await foreach (var (reply, reserved) in open.Reader.ReadAllAsync(cancellation).ConfigureAwait(false))
             {
                 var response = await reply.ConfigureAwait(false);
                 complete?.Invoke(response);
                 await responses.WriteAsync(response, CancellationToken.None).ConfigureAwait(false);
+                reader.Account.Memory.Release(reserved);
             }
         }
     }

@@ -1,8 +1,8 @@
 using Google.Protobuf;
 using Grpc.Core;
 using TiKvActors.Actors.Gateway;
-using TiKvActors.Cluster.Access;
 using TiKvActors.Node.Access;
+using TiKvActors.Node.Grpc.Admission;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Storage.Resources;
@@ -13,18 +13,9 @@ namespace TiKvActors.Node.Grpc.Services;
 /// <param name="access">
 /// Checks the requests in batches; <see cref="GrpcAuthorizer"/> checks all others. Null: none are checked.
 /// </param>
-internal sealed class KvService(
-    ActorBridge actors,
-    StoreCallLimits rules,
-    LargeMessageLimiter largeBatches,
-    NodeAccessControl? access = null
-) : Tikv.TikvBase
+internal sealed class KvService(ActorBridge actors, StoreCallLimits rules, NodeAccessControl? access = null)
+    : Tikv.TikvBase
 {
-    /// <summary>
-    /// A refusal is a hundred times as large as the smallest request, so a batch may cause only this many.
-    /// </summary>
-    private const int MaxRefusals = 32_768;
-
     /// <summary>How often clients of streams are told the store's health.</summary>
     private static readonly TimeSpan _healthInterval = TimeSpan.FromSeconds(1);
 
@@ -191,7 +182,7 @@ internal sealed class KvService(
             await DuplexStreaming
                 .RunAsync(
                     context.CancellationToken,
-                    cancellation => SubmitAllAsync(requestStream, stream, context, cancellation),
+                    cancellation => SubmitAllAsync(stream, context, cancellation),
                     cancellation => stream.TakeAllAsync(CreateBatchWriter(responseStream), cancellation)
                 )
                 .ConfigureAwait(false);
@@ -213,7 +204,12 @@ internal sealed class KvService(
     {
         var time = timeout is null ? CallDeadline.Of(context) : new CallDeadline(timeout, context.CancellationToken);
         rules.Prepare(request, time.Left);
-        var metered = new MemoryTrackedRequest(request, MemoryOf(context));
+        var reader = RequestReader.Of(context);
+        var metered = new MemoryTrackedRequest(request, MemoryOf(context))
+        {
+            Tenant = reader.Account.Budget.Tenant,
+            ObjectBytes = [reader.ObjectBytes],
+        };
         var response = await ActorBridge
             .AskAsync<TResponse>(actors.GatewayFor(request), metered, time)
             .ConfigureAwait(false);
@@ -236,73 +232,29 @@ internal sealed class KvService(
         ActorBridge.AskAsync<TResponse>(actors.Kv, request, CallDeadline.Of(context));
 
     private async Task SubmitAllAsync(
-        IAsyncStreamReader<BatchCommandsRequest> requests,
         BatchCommandsStream stream,
         ServerCallContext context,
         CancellationToken cancellation
     )
     {
         var caller = CallerIdentification.Of(context.GetHttpContext());
-        var body = context.GetHttpContext().Request.BodyReader;
+        var batches = new BatchReader(RequestReader.Of(context), request => access?.Screen(caller, request));
         while (true)
         {
-            var turn = await largeBatches.WaitForTurnAsync(body, cancellation).ConfigureAwait(false);
-            var hasBatch = await requests.MoveNext(cancellation).ConfigureAwait(false);
-            if (!hasBatch)
+            var part = await batches.ReadAsync(cancellation).ConfigureAwait(false);
+            if (part is null)
                 break;
-            var (batch, refusals) = Screen(caller, requests.Current);
             var left = CallDeadline.Of(context).Left;
-            foreach (var request in batch.Requests)
+            foreach (var request in part.Admitted.Requests)
             {
                 if (request.Message() is IRegionRequest message)
                     rules.Prepare(message, left);
             }
 
-            if (turn is not null)
-                stream.EndWhenAnswered(batch, turn);
-            await stream.SubmitAsync(batch, cancellation, refusals).ConfigureAwait(false);
+            await stream.SubmitAsync(part, cancellation).ConfigureAwait(false);
         }
 
         stream.End();
-    }
-
-    /// <summary>
-    /// Divides a batch into the admitted requests and the responses to the refused ones (null if none is refused).
-    /// </summary>
-    private (BatchCommandsRequest Admitted, BatchCommandsResponse? Refusals) Screen(
-        Caller caller,
-        BatchCommandsRequest batch
-    )
-    {
-        var admitted = batch;
-        var refusals = default(BatchCommandsResponse);
-        for (var i = 0; i < batch.RequestIds.Count; i++)
-        {
-            var request = i < batch.Requests.Count ? batch.Requests[i] : new BatchCommandsRequest.Types.Request();
-            if (request.Message() is IRegionRequest message && access?.Screen(caller, message) is { } reply)
-            {
-                if (refusals is null)
-                    admitted = new()
-                    {
-                        Requests = { batch.Requests.Take(i) },
-                        RequestIds = { batch.RequestIds.Take(i) },
-                    };
-                (refusals ??= new()).Responses.Add(BatchCommandsCases.ToResponse(reply));
-                refusals.RequestIds.Add(batch.RequestIds[i]);
-                if (refusals.RequestIds.Count > MaxRefusals)
-                    throw RpcErrors.Of(
-                        StatusCode.ResourceExhausted,
-                        $"more than {MaxRefusals} requests of one batch were refused"
-                    );
-            }
-            else if (refusals is not null)
-            {
-                admitted.Requests.Add(request);
-                admitted.RequestIds.Add(batch.RequestIds[i]);
-            }
-        }
-
-        return (admitted, refusals);
     }
 
     private Func<BatchCommandsResponse, Task> CreateBatchWriter(IServerStreamWriter<BatchCommandsResponse> responses)

@@ -32,6 +32,9 @@ internal sealed class CoprocessorRead : SnapshotRead
     /// <summary>The memory of a parsed and compiled plan, for each byte of it.</summary>
     private const int PlanExpansion = 16;
 
+    /// <summary>The limit for the objects of a parsed plan: an IN list of about 130,000 constants.</summary>
+    private const int MaxPlanObjectBytes = 64 << 20;
+
     private static readonly TimeSpan _sliceTime = TimeSpan.FromMilliseconds(5);
 
     /// <summary>
@@ -152,7 +155,11 @@ internal sealed class CoprocessorRead : SnapshotRead
 
     private bool TryStart(MonotonicClock clock)
     {
-        if (!Scope.TryReserveRow(int.CreateSaturating((long)PlanExpansion * _request.Data.Length)))
+        var objectBytes = CoprocessorHandler.MeasurePlan(_request.Tp, _request.Data, MaxPlanObjectBytes);
+        if (objectBytes > MaxPlanObjectBytes)
+            throw new UnsupportedRequestException(Protocol.RequestLimits.TooManyElements(MaxPlanObjectBytes));
+        var planBytes = Math.Max(objectBytes, (long)PlanExpansion * _request.Data.Length);
+        if (!Scope.TryReserveRow(int.CreateSaturating(planBytes)))
             return false;
         var seed = (_request.StartTs + Context.RegionId).GetHashCode();
         var now = DateTimeOffset.FromUnixTimeMilliseconds(clock.UnixMilliseconds);

@@ -1,28 +1,21 @@
-using System.Buffers;
-using System.Buffers.Binary;
-using System.IO.Pipelines;
 using System.Threading.RateLimiting;
 
-namespace TiKvActors.Node.Grpc.Services;
+namespace TiKvActors.Node.Grpc.Admission;
 
 /// <summary>
-/// Queues large gRPC messages before they are read. Receiving and refusing one would cost much of what executing it
-/// does, and the client would send it again. Thread-safe.
+/// Queues large gRPC messages before they are read or parsed. Receiving and refusing one would cost much of what
+/// executing it does, and the client would send it again. Thread-safe.
 /// </summary>
 /// <param name="limitBytes">
 /// The total size of the messages that hold a slot. A larger message is admitted alone.
 /// </param>
-internal sealed class LargeMessageLimiter(long limitBytes, TimeProvider time) : IDisposable
+/// <param name="largeBytes">A smaller message needs no slot.</param>
+internal sealed class LargeMessageLimiter(long limitBytes, TimeProvider time, long largeBytes = 256 << 10) : IDisposable
 {
     /// <summary>
     /// A slot is released after this time, so that a slow sender or a region without a majority can't delay all others.
     /// </summary>
     public static readonly TimeSpan MaxTurn = TimeSpan.FromSeconds(2);
-
-    /// <summary>A gRPC message begins with a flag and its length.</summary>
-    public const int HeaderBytes = 5;
-
-    private const int LargeBytes = 256 << 10;
 
     /// <summary>The limiter counts in 32 bits, also for its queue.</summary>
     private const int PermitBytes = 1 << 10;
@@ -36,26 +29,14 @@ internal sealed class LargeMessageLimiter(long limitBytes, TimeProvider time) : 
         }
     );
 
-    /// <summary>Returns the length of the next message, which stays unread; 0 at the end of the stream.</summary>
-    public static async ValueTask<uint> PeekLengthAsync(PipeReader body, CancellationToken cancellation)
-    {
-        var read = await body.ReadAtLeastAsync(HeaderBytes, cancellation).ConfigureAwait(false);
-        var buffer = read.Buffer;
-        var length = LengthOf(buffer);
-        // The header's last byte stays unexamined, so that the next read doesn't wait for more.
-        body.AdvanceTo(buffer.Start, buffer.GetPosition(Math.Min(buffer.Length, HeaderBytes - 1)));
-        return length;
-    }
-
     /// <summary>
     /// Waits until the next message of a stream may be read, in arrival order. Meanwhile HTTP/2's flow control blocks
     /// its sender.
     /// </summary>
     /// <returns>The slot, to be disposed of when the message is answered. Null if the message needs none.</returns>
-    public async ValueTask<IDisposable?> WaitForTurnAsync(PipeReader body, CancellationToken cancellation)
+    public async ValueTask<IDisposable?> WaitForTurnAsync(long length, CancellationToken cancellation)
     {
-        var length = await PeekLengthAsync(body, cancellation).ConfigureAwait(false);
-        if (length < LargeBytes)
+        if (length < largeBytes)
             return null;
         var permits = PermitsFor(Math.Min(length, limitBytes));
         return new Turn(await _limiter.AcquireAsync(permits, cancellation).ConfigureAwait(false), time);
@@ -63,10 +44,10 @@ internal sealed class LargeMessageLimiter(long limitBytes, TimeProvider time) : 
 
     /// <summary>Returns whether a message may be read immediately.</summary>
     /// <param name="turn">To be disposed of when the message is answered. Null if the message needs none.</param>
-    public bool TryTakeTurn(uint length, out IDisposable? turn)
+    public bool TryTakeTurn(long length, out IDisposable? turn)
     {
         turn = null;
-        if (length < LargeBytes)
+        if (length < largeBytes)
             return true;
         var lease = _limiter.AttemptAcquire(PermitsFor(Math.Min(length, limitBytes)));
         if (lease.IsAcquired)
@@ -78,15 +59,6 @@ internal sealed class LargeMessageLimiter(long limitBytes, TimeProvider time) : 
 
     private static int PermitsFor(long bytes) =>
         (int)Math.Clamp(Math.Ceiling((double)bytes / PermitBytes), 1, int.MaxValue);
-
-    private static uint LengthOf(ReadOnlySequence<byte> message)
-    {
-        if (message.Length < HeaderBytes)
-            return 0;
-        Span<byte> header = stackalloc byte[HeaderBytes];
-        message.Slice(0, HeaderBytes).CopyTo(header);
-        return BinaryPrimitives.ReadUInt32BigEndian(header[1..]);
-    }
 
     private sealed class Turn : IDisposable
     {

@@ -1,0 +1,315 @@
+using System.Buffers;
+using System.Buffers.Binary;
+using System.IO.Compression;
+using System.IO.Pipelines;
+using Google.Protobuf;
+using Grpc.Core;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using TiKvActors.Protocol.Serialization;
+
+namespace TiKvActors.Node.Grpc.Admission;
+
+/// <summary>
+/// Receives, decompresses and parses the messages of one gRPC call, and pays for each step before it takes it. The gRPC
+/// package would do all three before a service can object. A stream waits for memory. A unary call is refused instead,
+/// because a few unread calls would fill the window of their connection. Methods throw <see cref="RpcException"/>.
+/// </summary>
+/// <param name="maxBytes">The port's limit for the length of a message.</param>
+internal sealed class RequestReader(HttpContext http, CallAccount account, int maxBytes, TimeProvider time)
+    : IDisposable
+{
+    /// <summary>A gRPC message begins with a flag for compression, and its length.</summary>
+    private const int HeaderBytes = 5;
+
+    /// <summary>The shared pool keeps an array of each size for each thread.</summary>
+    private const int MaxPooledBytes = 4 << 20;
+
+    private static readonly double _decompressedPerSecond = (16L << 20) * Environment.ProcessorCount;
+    private static readonly TimeSpan _memoryTimeout = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(20);
+
+    private static readonly Refusal _tooManyLargeCalls = Refusal.Busy(
+        "this node has too many large requests in progress (tikv.gateway.max-requests-size)"
+    );
+
+    private readonly PipeReader _body = http.Request.BodyReader;
+    private ArraySegment<byte> _message = ArraySegment<byte>.Empty;
+    private bool _isCompressed;
+    private IDisposable? _messageTurn;
+    private IDisposable? _objectsTurn;
+
+    // What the current message has taken from the account.
+    private int _windowBytes;
+    private long _messageBytes;
+    private long _requestBytes;
+
+    public CallAccount Account => account;
+
+    /// <summary>The message that was last received. It is valid until the next one is.</summary>
+    public ReadOnlySpan<byte> Message => _message;
+
+    /// <summary>The memory of the objects of a unary call's request.</summary>
+    public long ObjectBytes { get; private set; }
+
+    public static RequestReader Of(ServerCallContext call) =>
+        call.GetHttpContext().Features.GetRequiredFeature<RequestReader>();
+
+    public static RpcException Damaged(string reason) =>
+        new(new Status(StatusCode.Internal, $"a message cannot be parsed: {reason}"));
+
+    /// <summary>Reads the only request of a call. Its memory stays reserved until the call ends.</summary>
+    /// <param name="takesTurns">True for a request to a region. Call <see cref="EndTurns"/> when it is answered.</param>
+    public async ValueTask<IMessage> ReadSingleAsync(
+        ProtobufMeter meter,
+        bool takesTurns,
+        CancellationToken cancellation
+    )
+    {
+        try
+        {
+            var length = await ReadHeaderAsync(cancellation) ?? throw Damaged("the call has no message");
+            if (takesTurns && !account.Budget.Calls.TryTakeTurn(length, out _messageTurn))
+                throw new RefusalException(_tooManyLargeCalls);
+            await ReadBodyAsync(length, mayWait: false, cancellation);
+            if (await ReadHeaderAsync(cancellation) is not null)
+                throw Damaged("the call has more than one message");
+            if (_isCompressed)
+                await DecompressAsync(mayWait: false, cancellation);
+
+            var price = PriceOf(meter);
+            ObjectBytes = price.ObjectBytes;
+            if (takesTurns && account.Budget.Objects is { } objects)
+                _objectsTurn = await objects.WaitForTurnAsync(price.ObjectBytes, cancellation);
+            await TakeAsync(price.Bytes, mayWait: false, cancellation);
+            var request = Parse(meter);
+            return account.CheckPlan(request) is { } refusal ? throw new RefusalException(refusal) : request;
+        }
+        catch
+        {
+            EndTurns();
+            ReleaseMessage();
+            throw;
+        }
+    }
+
+    /// <summary>Reads the next request of a stream, and releases the memory of the previous one.</summary>
+    /// <returns>Null at the end of the stream.</returns>
+    public async ValueTask<IMessage?> ReadNextAsync(ProtobufMeter meter, CancellationToken cancellation)
+    {
+        account.Memory.Release(KeepRequest());
+        if (!await ReceiveAsync(takesTurn: false, cancellation))
+            return null;
+        var price = PriceOf(meter);
+        await TakeAsync(price.Bytes, mayWait: true, cancellation);
+        _requestBytes = price.Bytes;
+        return Parse(meter);
+    }
+
+    /// <summary>Receives the next <see cref="Message"/> of a stream, without parsing it.</summary>
+    /// <returns>False at the end of the stream.</returns>
+    public async ValueTask<bool> ReceiveAsync(bool takesTurn, CancellationToken cancellation)
+    {
+        EndTurns();
+        ReleaseMessage();
+        account.ReleaseBuffers(_windowBytes);
+        _windowBytes = 0;
+        if (await ReadHeaderAsync(cancellation) is not { } length)
+            return false;
+
+        // Until the next call of this method, the stream may wait while its client fills the window.
+        account.TakeBuffers(PortAdmission.WindowBytes);
+        _windowBytes = PortAdmission.WindowBytes;
+        if (takesTurn)
+            _messageTurn = await account.Budget.Batches.WaitForTurnAsync(length, cancellation);
+        await ReadBodyAsync(length, mayWait: true, cancellation);
+        if (_isCompressed)
+            await DecompressAsync(mayWait: true, cancellation);
+        return true;
+    }
+
+    /// <summary>Keeps the memory of a stream's current request reserved after the next one is read.</summary>
+    /// <returns>The bytes that the caller must release from the account.</returns>
+    public long KeepRequest() => Interlocked.Exchange(ref _requestBytes, 0);
+
+    /// <summary>Passes the current message's slot, if it has one, to the caller.</summary>
+    public IDisposable? KeepTurn() => Interlocked.Exchange(ref _messageTurn, null);
+
+    public void EndTurns()
+    {
+        KeepTurn()?.Dispose();
+        _objectsTurn?.Dispose();
+    }
+
+    /// <summary>
+    /// Releases the call's memory. The slot for the objects of a cancelled request is left to expire, because the store
+    /// may still be working on them.
+    /// </summary>
+    public void Dispose()
+    {
+        KeepTurn()?.Dispose();
+        ReleaseMessage();
+        account.Dispose();
+    }
+
+    private static ArraySegment<byte> Rent(int length) =>
+        length <= MaxPooledBytes
+            ? new(ArrayPool<byte>.Shared.Rent(length), 0, length)
+            : new(GC.AllocateUninitializedArray<byte>(length));
+
+    /// <returns>The length of the message; null at the end of the call's messages.</returns>
+    private async ValueTask<int?> ReadHeaderAsync(CancellationToken cancellation)
+    {
+        var buffer = (await _body.ReadAtLeastAsync(HeaderBytes, cancellation)).Buffer;
+        if (buffer.IsEmpty)
+        {
+            _body.AdvanceTo(buffer.End);
+            return null;
+        }
+
+        Span<byte> header = stackalloc byte[HeaderBytes];
+        CheckComplete(buffer, HeaderBytes);
+        Consume(buffer, header);
+        if (header[0] > 1)
+            throw Damaged("its flag for compression is invalid");
+        _isCompressed = header[0] == 1;
+        account.UpdateLimits();
+        return CheckLength(BinaryPrimitives.ReadUInt32BigEndian(header[1..]));
+    }
+
+    private async ValueTask ReadBodyAsync(int length, bool mayWait, CancellationToken cancellation)
+    {
+        if (length == 0)
+            return;
+        await PayForMessageAsync(length, mayWait, cancellation);
+        var buffer = (await _body.ReadAtLeastAsync(length, cancellation)).Buffer;
+        CheckComplete(buffer, length);
+        _message = Rent(length);
+        Consume(buffer, _message);
+    }
+
+    private void CheckComplete(in ReadOnlySequence<byte> buffer, int length)
+    {
+        if (buffer.Length >= length)
+            return;
+        _body.AdvanceTo(buffer.End);
+        throw Damaged("it is incomplete");
+    }
+
+    private void Consume(in ReadOnlySequence<byte> buffer, Span<byte> destination)
+    {
+        var consumed = buffer.Slice(0, destination.Length);
+        consumed.CopyTo(destination);
+        _body.AdvanceTo(consumed.End);
+    }
+
+    private int CheckLength(uint length)
+    {
+        var ofNode = Math.Min(maxBytes, account.Budget.Requests.Capacity);
+        var ofCaller = account.Limits.MaxBytes;
+        if (length <= Math.Min(ofNode, ofCaller))
+            return (int)length;
+        var limit = ofCaller < ofNode ? $"{ofCaller}" : $"{ofNode} (tikv.grpc.max-receiving-size)";
+        var reason = $"request too large: a message has {length} bytes, the limit is {limit}";
+        throw new RefusalException(account.Refuse(reason, StatusCode.ResourceExhausted));
+    }
+
+    private async ValueTask DecompressAsync(bool mayWait, CancellationToken cancellation)
+    {
+        string? encoding = http.Request.Headers.GrpcEncoding;
+        if (encoding is null or "identity")
+            throw Damaged("it is compressed, but the call has no grpc-encoding");
+        if (encoding != "gzip")
+            throw new RpcException(new Status(StatusCode.Unimplemented, "the only supported grpc-encoding is gzip"));
+        if (_message.Count < sizeof(uint))
+            throw Damaged("it is not valid gzip");
+
+        // gzip ends with the length of its content (RFC 1952).
+        var length = CheckLength(BinaryPrimitives.ReadUInt32LittleEndian(Message[^sizeof(uint)..]));
+        var debt = account.Budget.Decompression?.Take(_decompressedPerSecond, time.GetElapsedTime(0), length) ?? 0;
+        if (debt > 0)
+            await Task.Delay(TimeSpan.FromSeconds(debt / _decompressedPerSecond), time, cancellation);
+        await PayForMessageAsync(length, mayWait, cancellation);
+        ReplaceMessage(Decompress(length));
+    }
+
+    private ArraySegment<byte> Decompress(int length)
+    {
+        var content = Rent(length);
+        using var gzip = new GZipStream(
+            new MemoryStream(_message.Array!, 0, _message.Count),
+            CompressionMode.Decompress
+        );
+        try
+        {
+            gzip.ReadExactly(content);
+            return gzip.ReadByte() < 0 ? content : throw Damaged("it is longer than its gzip trailer says");
+        }
+        catch (Exception e) when (e is InvalidDataException or EndOfStreamException)
+        {
+            throw Damaged("it is not valid gzip");
+        }
+    }
+
+    private async ValueTask PayForMessageAsync(int length, bool mayWait, CancellationToken cancellation)
+    {
+        if (length <= Math.Max(CallAccount.ShortBytes, _messageBytes))
+            return;
+        await TakeAsync(length - _messageBytes, mayWait, cancellation);
+        _messageBytes = length;
+    }
+
+    private async ValueTask TakeAsync(long bytes, bool mayWait, CancellationToken cancellation)
+    {
+        for (var waited = TimeSpan.Zero; bytes > 0 && !account.Memory.TryTake(bytes); waited += _pollInterval)
+        {
+            // The timeout also ends a deadlock of streams that each hold a message.
+            if (!mayWait || waited >= _memoryTimeout)
+                throw new RefusalException(Refusal.NoMemory);
+            await Task.Delay(_pollInterval, time, cancellation);
+        }
+    }
+
+    private RequestPrice PriceOf(ProtobufMeter meter)
+    {
+        try
+        {
+            var price = account.PriceOf(meter, Message);
+            return price.Refusal is { } refusal ? throw new RefusalException(refusal) : price;
+        }
+        catch (InvalidDataException e)
+        {
+            throw Damaged(e.Message);
+        }
+    }
+
+    private IMessage Parse(ProtobufMeter meter)
+    {
+        try
+        {
+            return meter.Descriptor.Parser.ParseFrom(Message);
+        }
+        catch (InvalidProtocolBufferException e)
+        {
+            throw Damaged(e.Message);
+        }
+        finally
+        {
+            ReleaseMessage();
+        }
+    }
+
+    private void ReleaseMessage()
+    {
+        ReplaceMessage(ArraySegment<byte>.Empty);
+        account.Memory.Release(_messageBytes);
+        _messageBytes = 0;
+    }
+
+    private void ReplaceMessage(ArraySegment<byte> message)
+    {
+        if (_message.Count is > 0 and <= MaxPooledBytes)
+            ArrayPool<byte>.Shared.Return(_message.Array!);
+        _message = message;
+    }
+}
