@@ -37,7 +37,10 @@ internal sealed record RequestScope(
 
     private long _usedBytes;
     private long _allowedBytes = UnreservedBytes;
-    private bool _isMemoryShort;
+    private Error? _refusal;
+
+    /// <summary>The most memory that the node ever gives one response.</summary>
+    public long MaxMemoryBytes { get; init; } = long.MaxValue;
 
     /// <summary>The size and the number of rows of the response; 0 until it is sent.</summary>
     public (int Bytes, int Rows) Sent { get; private set; }
@@ -45,19 +48,34 @@ internal sealed record RequestScope(
     /// <summary>Reserves memory for one more row in the response of a read.</summary>
     /// <returns>
     /// False if the node has no memory to spare. The read should then stop and respond: <see cref="Respond"/> sends
-    /// <c>server_is_busy</c> in place of the incomplete response.
+    /// a region error in place of the incomplete response.
     /// </returns>
     public bool TryReserveRow(int bytes)
     {
         _usedBytes += bytes + RowObjectBytes;
-        if (_usedBytes > _allowedBytes && !_isMemoryShort)
-        {
-            var more = Math.Max(_usedBytes - _allowedBytes, Math.Min(_allowedBytes, MaxReservationStepBytes));
-            _isMemoryShort = !Responder.TryReserve(more);
-            _allowedBytes += more;
-        }
+        if (_usedBytes > _allowedBytes)
+            _refusal ??= Reserve();
+        return _refusal is null;
+    }
 
-        return !_isMemoryShort;
+    /// <summary>Makes the memory of the rows so far available to a response that is built anew.</summary>
+    public void DiscardRows() => _usedBytes = 0;
+
+    private Error? Reserve()
+    {
+        if (_usedBytes > MaxMemoryBytes)
+            return RegionErrors.ResponseTooLarge(
+                $"it needs more than {MaxMemoryBytes >> 20} MiB (60% of tikv.gateway.max-responses-size): "
+                    + "request fewer rows at a time, or give the node more memory"
+            );
+        var more = Math.Max(_usedBytes - _allowedBytes, Math.Min(_allowedBytes, MaxReservationStepBytes));
+        _allowedBytes += more;
+        return Responder.TryReserve(more)
+            ? null
+            : RegionErrors.ServerIsBusy(
+                "other responses use this node's memory (tikv.gateway.max-responses-size)",
+                _memoryBackoff
+            );
     }
 
     /// <summary>
@@ -67,14 +85,10 @@ internal sealed record RequestScope(
     public void Respond(IMessage response)
     {
         var bytes = response.CalculateSize();
-        if (_isMemoryShort || (response is RawGetResponse or GetResponse && !TryReserveRow(bytes)))
+        if (_refusal is not null || (response is RawGetResponse or GetResponse && !TryReserveRow(bytes)))
         {
             var refusal = (IRegionResponse)response.Descriptor.Parser.ParseFrom(ByteString.Empty);
-            refusal.RegionError = RegionErrors.ServerIsBusy(
-                "this node has no memory for the response (tikv.gateway.max-responses-size): "
-                    + "retry, or request fewer keys at a time",
-                _memoryBackoff
-            );
+            refusal.RegionError = _refusal!;
             Responder.Respond(refusal);
             return;
         }

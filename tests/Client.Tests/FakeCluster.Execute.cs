@@ -55,13 +55,7 @@ internal sealed partial class FakeCluster
                 return new RawGetKeyTTLResponse { NotFound = !_data.ContainsKey(r.Key) };
             case RawBatchGetRequest r:
                 if (r.Keys.Count > MaxPairs)
-                    return new RawBatchGetResponse
-                    {
-                        RegionError = RegionErrors.ServerIsBusy(
-                            "the response is too large",
-                            TimeSpan.FromMilliseconds(1)
-                        ),
-                    };
+                    return new RawBatchGetResponse { RegionError = RegionErrors.ResponseTooLarge("too many pairs") };
                 return new RawBatchGetResponse
                 {
                     Pairs = { r.Keys.Where(_data.ContainsKey).Select(k => new KvPair { Key = k, Value = _data[k] }) },
@@ -102,10 +96,7 @@ internal sealed partial class FakeCluster
             : Range(region, request.StartKey, request.EndKey);
         var all = pairs.Take((int)request.Limit).ToList();
         return all.Count > MaxPairs
-            ? new RawScanResponse
-            {
-                RegionError = RegionErrors.ServerIsBusy("the response is too large", TimeSpan.FromMilliseconds(1)),
-            }
+            ? new RawScanResponse { RegionError = RegionErrors.ResponseTooLarge("too many pairs") }
             : new RawScanResponse
             {
                 Kvs =

@@ -87,7 +87,7 @@ internal sealed partial class FakeCluster : ITransport
     public ConcurrentQueue<(string Address, IPdRequest Request)> PdRequests { get; } = new();
 
     /// <summary>
-    /// The maximum number of pairs in a response. Stores refuse larger responses as if they were busy. Null: no limit.
+    /// The maximum number of pairs in a response. Stores refuse larger responses. Null: no limit.
     /// </summary>
     public int? MaxPairs { get; set; }
 

@@ -9,8 +9,8 @@ namespace TiKvActors.Actors.Gateway;
 /// memory stays reserved until the sender releases it. A batch is answered with <see cref="MemoryTrackedResponses"/>, a
 /// single request with its response.
 /// </summary>
-/// <param name="Memory">The sender's account of the node's <see cref="MemoryQuota"/> for responses.</param>
-internal sealed record MemoryTrackedRequest(IMessage Request, MemoryAccount Memory)
+/// <param name="Memory">The sender's account of the node's <see cref="ResponseQuota"/>.</param>
+internal sealed record MemoryTrackedRequest(IMessage Request, ResponseQuota.Account Memory)
 {
     /// <summary>
     /// When the message was made, as a timestamp of <see cref="TimeProvider.System"/>. Requests are timed from here.
@@ -25,5 +25,12 @@ internal sealed record MemoryTrackedRequest(IMessage Request, MemoryAccount Memo
 }
 
 /// <summary>Responses to the batches of <see cref="MemoryTrackedRequest"/>s.</summary>
-/// <param name="ReservedBytes">The bytes to release from the account when the responses have left the process.</param>
-internal sealed record MemoryTrackedResponses(BatchCommandsResponse Batch, long ReservedBytes);
+/// <param name="Reservations">Null if all responses are small.</param>
+internal sealed record MemoryTrackedResponses(
+    BatchCommandsResponse Batch,
+    List<ResponseQuota.Reservation>? Reservations = null
+)
+{
+    /// <summary>Releases the memory of the responses, once they have left the process.</summary>
+    public void Release() => Reservations?.ForEach(reservation => reservation.Dispose());
+}

@@ -48,6 +48,10 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
         int Index = 0
     );
 
+    private sealed record PollWaitingReads : INoSerializationVerificationNeeded, IDeadLetterSuppression;
+
+    private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(10);
+
     private readonly RequestFactory _factory = new(node.Clock, node.PdTime, Random.Shared, () =>
         node.Engines.Data.Pins
     );
@@ -55,7 +59,8 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
     private readonly AdmissionControl _routed = node.RoutedRequests;
 
     /// <summary>The account for senders that don't release the memory of their responses themselves.</summary>
-    private readonly MemoryAccount _responses = new(node.ResponseMemory);
+    private readonly ResponseQuota.Account _responses = node.ResponseMemory.OpenAccount();
+    private readonly List<RestartableRead> _waitingReads = [];
     private readonly RegionLog _events = new(DynamicLevelLog.Of(Context));
     private readonly Dictionary<IActorRef, BatchResponseCollector> _replies = [];
 
@@ -78,6 +83,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
     {
         node.Requests.Close();
         SendToPeers();
+        _waitingReads.ForEach(read => read.Refuse());
         _responses.Dispose();
         Context.System.EventStream.Unsubscribe(Self);
     }
@@ -138,6 +144,14 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
                 var ofPart = part.Memory is { } account ? new ResponseMemory(account, IsMetered: true) : memory;
                 Accept(part.Request, new UnaryResponder(Sender, ofPart), arrival, isAdmitted: true);
                 ScheduleSendToPeers();
+                break;
+            case RestartableRead read:
+                _waitingReads.Add(read);
+                if (_waitingReads.Count == 1)
+                    OnPollWaitingReads();
+                break;
+            case PollWaitingReads:
+                OnPollWaitingReads();
                 break;
             case MailboxDrained:
                 SendToPeers();
@@ -209,8 +223,14 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
     /// True for a part of a routed request, which was already admitted as a whole. If parts had to be admitted, too,
     /// routed requests could take all slots and then wait for slots for their parts.
     /// </param>
-    private void Accept(IRegionRequest message, IResponder responder, Arrival arrival, bool isAdmitted = false)
+    private void Accept(
+        IRegionRequest message,
+        MemoryReservingResponder memory,
+        Arrival arrival,
+        bool isAdmitted = false
+    )
     {
+        IResponder responder = memory;
         var watched = node.RequestMonitor.Begin(message, arrival.At);
         if (watched is not null)
             responder = new MonitoredResponder(responder, node.RequestMonitor, watched.Value);
@@ -263,7 +283,10 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
             responder = new AdmittedResponder(responder, routed, routedBytes);
         }
 
-        var scope = new RequestScope(responder, store.Keys.ApiVersion, MaxResponseBytes(context), _events);
+        var scope = new RequestScope(responder, store.Keys.ApiVersion, MaxResponseBytes(context), _events)
+        {
+            MaxMemoryBytes = node.ResponseMemory.MaxResponseBytes,
+        };
         if (context is { ClusterId: not 0 } && context.ClusterId != store.ClusterId)
         {
             // A store of the client's cluster may have had this address. The error makes the client try other replicas.
@@ -275,19 +298,63 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
             return;
         }
 
-        if (isPlain)
+        memory.Keyspace = context?.KeyspaceId ?? 0;
+        // A part of a routed request doesn't wait, because the whole request holds memory meanwhile.
+        memory.CanWait = !isAdmitted && memory is not ForwardedResponder && RestartableRead.AppliesTo(message);
+        if (memory.CanWait)
+            StartRestartable(message, scope, store, watched?.Timeline, memory);
+        else
+            Start(message, scope, store, watched?.Timeline, DeadlineOf(context));
+    }
+
+    private void StartRestartable(
+        IRegionRequest message,
+        RequestScope scope,
+        StoreHandle store,
+        RequestTimeline? timeline,
+        MemoryReservingResponder memory
+    )
+    {
+        var now = node.Clock.Now;
+        var deadline = DeadlineOf(message.Context);
+        // The other half of the time is for reading and sending.
+        var wait = TimeSpan.FromTicks(Math.Min((deadline - now).Ticks / 2, RestartableRead.MaxWait.Ticks));
+        Run(new RestartableRead(scope.Responder, memory, Self, Run, now + wait));
+
+        void Run(IResponder read) => Start(message, scope with { Responder = read }, store, timeline, deadline);
+    }
+
+    private void OnPollWaitingReads()
+    {
+        var now = node.Clock.Now;
+        // A read that leaves the queue can unblock one that was polled before it.
+        while (_waitingReads.RemoveAll(read => read.Poll(now)) > 0)
+            ScheduleSendToPeers();
+        if (_waitingReads.Count > 0)
+            Context.System.Scheduler.ScheduleTellOnce(_pollInterval, Self, new PollWaitingReads(), Self);
+    }
+
+    private void Start(
+        IRegionRequest message,
+        RequestScope scope,
+        StoreHandle store,
+        RequestTimeline? timeline,
+        TimeSpan deadline
+    )
+    {
+        if (ApiV1Requests.IsApiV1(message, scope.Mode))
         {
-            RouteApiV1(message, scope, store, watched?.Timeline);
+            RouteApiV1(message, scope, store, timeline);
             return;
         }
 
-        if (context is null or { RegionId: 0 })
+        if (message.Context is null or { RegionId: 0 })
         {
-            Route(message, scope, store, watched?.Timeline, repeatsWrites: false);
+            Route(message, scope, store, timeline, repeatsWrites: false);
             return;
         }
 
-        var (request, refusal) = _factory.Create(message, DeadlineOf(context), scope);
+        var (request, refusal) = _factory.Create(message, deadline, scope);
         // Refuse a safe point above PD's: GC would remove versions that other clients still read, and this cannot be
         // undone.
         if (message is GCRequest { SafePoint: var safePoint } && safePoint > node.SafePoints.Gc)
@@ -298,11 +365,11 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
         }
         if (request is null)
         {
-            responder.Respond(scope.Fail(message, refusal!));
+            scope.Responder.Respond(scope.Fail(message, refusal!));
             return;
         }
 
-        request.Timeline = watched?.Timeline;
+        request.Timeline = timeline;
         if (store.Keys.ApiVersion != APIVersion.V1 || _firstWrites.Admit(message, request, scope, store))
             Submit(request);
     }
@@ -372,7 +439,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
 
     private BulkRoute? FindRoute(string address) => node.Store?.Transport.FindRoute(address);
 
-    private IResponder ResponderFor(IRegionRequest request, ResponseMemory memory) =>
+    private MemoryReservingResponder ResponderFor(IRegionRequest request, ResponseMemory memory) =>
         request.Context is { Sender: not RequestSender.Client }
         && Sender is IActorRefScope { IsLocal: false }
         && FindRoute(Sender.Path.Address.HostAndPort()) is { } route
@@ -467,8 +534,8 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
             ? !Receptionist.IsTunnel(actor.Path)
             : Sender is IActorRefScope { IsLocal: true };
 
-    private TimeSpan DeadlineOf(Context context) =>
-        context.MaxExecutionDurationMs == 0
+    private TimeSpan DeadlineOf(Context? context) =>
+        context is null or { MaxExecutionDurationMs: 0 }
             ? TimeSpan.MaxValue
             : node.Clock.Now + TimeSpan.FromMilliseconds(Math.Min(context.MaxExecutionDurationMs, uint.MaxValue));
 }

@@ -18,6 +18,14 @@ namespace TiKvActors.Actors.Gateway;
 /// </summary>
 internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, TimeSpan defaultDeadline)
 {
+    /// <summary>
+    /// The size of the response to one part of a read. It holds the largest row, and fits into a frame, and into memory
+    /// beside the whole response.
+    /// </summary>
+    private const int MaxPartBytes = RequestLimits.MaxEntryBytes + (1 << 20);
+
+    private const int MaxPartRows = 16_384;
+
     private readonly RegionRouter _raw = transport.NewRouter(new RawKeySpace(mode, KeyspaceId.Default));
     private readonly RegionRouter _txn = transport.NewRouter(new TxnKeySpace(mode, KeyspaceId.Default));
 
@@ -46,7 +54,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         {
             part.Context = Context.Clone();
             if (maxResponseBytes is { } max)
-                part.Context.MaxResponseBytes = (uint)max;
+                part.Context.MaxResponseBytes = (uint)Math.Min(max, MaxPartBytes);
             return part;
         }
     }
@@ -188,7 +196,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         while (result.Rows.Count < request.Limit && !cursor.IsDone)
         {
             var region = await cursor.LocateAsync(call.Regions, call.Call);
-            var limit = request.Limit - (uint)result.Rows.Count;
+            var limit = Math.Min(request.Limit - (uint)result.Rows.Count, MaxPartRows);
             // The response needs space for the key at which the scan continues.
             var room = cursor.PositionAfter(region) is { } next ? next.Length + RequestScope.PairOverheadBytes : 0;
             var page = await call.Regions.TryAsync<IScanResponse>(call.Call, region, () =>
@@ -211,13 +219,14 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
             foreach (var row in page.Rows)
                 call.ReserveRow(row.CalculateSize());
             result.Rows.AddRange(page.Rows);
-            if (!page.ResumeKey.IsEmpty)
+            var isTruncated = !page.ResumeKey.IsEmpty;
+            if (isTruncated && leftBytes - room <= MaxPartBytes)
             {
                 result.ResumeKey = page.ResumeKey;
                 break;
             }
 
-            cursor.Advance(region, page, limit);
+            cursor.Advance(region, page, isTruncated ? (uint)page.Rows.Count : limit);
             leftBytes -= page.CalculateSize();
         }
 
@@ -271,17 +280,31 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     {
         var result = (IPairsResponse)ResponseTypeLookup.ResponseTo(request);
         var pairs = new BatchGetCollector(result.Rows, maxResponseBytes);
-        await SendByRegionAsync<IPairsResponse>(
-            call,
-            keys,
-            share => build(share.Select(i => i.RequestKey)),
-            part =>
+        var batcher = new RegionBatcher(call.Regions, transport.Environment);
+        foreach (var chunk in keys.Chunk(MaxPartRows))
+            await batcher.RunAsync(call.Call, BatchKey.Of(chunk), GetAsync);
+        return result;
+
+        async Task<IReadOnlyList<BatchKey>> GetAsync(Call attempt, CachedRegion region, IReadOnlyList<BatchKey> batch)
+        {
+            var part = await call.Regions.TryAsync<IPairsResponse>(attempt, region, () =>
+                call.WithContext(build(batch.Select(i => i.RequestKey)), maxResponseBytes)
+            );
+            if (part is null)
+                return batch;
+            ThrowIfRefused(part);
+            var mayFit = maxResponseBytes > MaxPartBytes && !part.Rows.All(BatchGetCollector.IsOmitted);
+            var remaining = new List<ByteString>();
+            foreach (var pair in part.Rows)
             {
-                foreach (var pair in part.Rows)
+                if (mayFit && !pairs.IsFull && BatchGetCollector.IsOmitted(pair))
+                    remaining.Add(pair.Key);
+                else
                     call.ReserveRow(pairs.Add(pair));
             }
-        );
-        return result;
+
+            return BatchKey.Of(remaining);
+        }
     }
 
     private async Task<IMessage> BatchPutAsync(RoutedCall call, RawBatchPutRequest request)

@@ -16,39 +16,38 @@ namespace TiKvActors.Actors.Gateway;
 /// True if the sender releases the memory (<see cref="MemoryTrackedRequest"/>). Otherwise it is released when the
 /// response is sent.
 /// </param>
-internal readonly record struct ResponseMemory(MemoryAccount Account, bool IsMetered);
+internal readonly record struct ResponseMemory(ResponseQuota.Account Account, bool IsMetered);
 
 /// <summary>Reserves the memory of one response.</summary>
 internal abstract class MemoryReservingResponder(ResponseMemory memory) : IResponder
 {
-    private const int LargeBytes = 1 << 20;
+    /// <summary>The keyspace that the request names.</summary>
+    public uint Keyspace { get; set; }
 
-    /// <summary>
-    /// The fraction of the quota that large responses may fill. The rest keeps them from starving small ones.
-    /// </summary>
-    private const double ForLargeResponses = 0.75;
+    /// <summary>True if the request is a <see cref="RestartableRead"/>.</summary>
+    public bool CanWait { get; set; }
+
+    /// <summary>Null until the response needs memory.</summary>
+    public ResponseQuota.Reservation? Reservation { get; private set; }
 
     protected ResponseMemory Memory => memory;
-
-    protected long ReservedBytes { get; private set; }
 
     public abstract void Respond(IMessage response);
 
     public virtual bool TryReserve(long bytes)
     {
-        if (
-            HeapMonitor.OfProcess.IsNearlyFull()
-            || !memory.Account.TryTake(bytes, ReservedBytes + bytes > LargeBytes ? ForLargeResponses : 1)
-        )
+        if (HeapMonitor.OfProcess.IsNearlyFull())
             return false;
-        ReservedBytes += bytes;
-        return true;
+        Reservation ??= memory.Account.Open(Keyspace, CanWait);
+        return Reservation?.TryGrow(bytes) == true;
     }
 
-    protected void Release()
+    protected void ReleaseUnused(IMessage response)
     {
-        memory.Account.Release(ReservedBytes);
-        ReservedBytes = 0;
+        if (response is IRegionResponse { RegionError: not null })
+            Reservation?.Dispose();
+        else
+            Reservation?.Trim();
     }
 }
 
@@ -59,8 +58,10 @@ internal sealed class UnaryResponder(IActorRef sender, ResponseMemory memory) : 
 
     public override void Respond(IMessage response)
     {
-        if (!Memory.IsMetered || response is IRegionResponse { RegionError: not null })
-            Release();
+        if (Memory.IsMetered)
+            ReleaseUnused(response);
+        else
+            Reservation?.Dispose();
         // Forget the sender. The sender of an Ask keeps a reference to the response, and this responder lives until all
         // requests of its batch are done. The response would otherwise stay on the heap although its memory no longer
         // counts against the quota.
@@ -74,13 +75,13 @@ internal sealed class ForwardedResponder(IActorRef sender, BulkRoute route, Resp
 {
     public override bool TryReserve(long bytes)
     {
-        var total = ReservedBytes + bytes;
+        var total = (Reservation?.Bytes ?? 0) + bytes;
         return (total < BulkRoute.MinBytes || route.Backlog.AdmitsResponse(total)) && base.TryReserve(bytes);
     }
 
     public override void Respond(IMessage response)
     {
-        Release();
+        Reservation?.Dispose();
         if (response.CalculateSize() < BulkRoute.MinBytes)
             sender.Tell(response);
         else
@@ -94,9 +95,8 @@ internal sealed class BatchResponder(BatchResponseCollector replies, ulong reque
 {
     public override void Respond(IMessage response)
     {
-        if (response is IRegionResponse { RegionError: not null })
-            Release();
-        replies.Add(requestId, BatchCommandsCases.ToResponse(response), ReservedBytes);
+        ReleaseUnused(response);
+        replies.Add(requestId, BatchCommandsCases.ToResponse(response), Reservation);
     }
 }
 
@@ -121,7 +121,7 @@ internal sealed class BatchResponseCollector(IActorRef sender, IActorRef gateway
     private readonly ConcurrentQueue<(
         ulong RequestId,
         BatchCommandsResponse.Types.Response Response,
-        long ReservedBytes
+        ResponseQuota.Reservation? Reservation
     )> _ready = new();
     private int _announced;
 
@@ -132,9 +132,13 @@ internal sealed class BatchResponseCollector(IActorRef sender, IActorRef gateway
     /// <summary>The number of requests without a response. Only the gateway may use it.</summary>
     public int Outstanding { get; set; }
 
-    public void Add(ulong requestId, BatchCommandsResponse.Types.Response response, long reservedBytes = 0)
+    public void Add(
+        ulong requestId,
+        BatchCommandsResponse.Types.Response response,
+        ResponseQuota.Reservation? reservation = null
+    )
     {
-        _ready.Enqueue((requestId, response, reservedBytes));
+        _ready.Enqueue((requestId, response, reservation));
         if (Interlocked.Exchange(ref _announced, 1) == 0)
             gateway.Tell(this);
     }
@@ -150,18 +154,19 @@ internal sealed class BatchResponseCollector(IActorRef sender, IActorRef gateway
         {
             var batch = new BatchCommandsResponse();
             var bytes = 0;
-            var reserved = 0L;
+            List<ResponseQuota.Reservation>? reserved = null;
             while (bytes < maxBytes && _ready.TryDequeue(out var next))
             {
                 bytes += next.Response.CalculateSize() + 16;
-                reserved += next.ReservedBytes;
+                if (!memory.IsMetered)
+                    next.Reservation?.Dispose();
+                else if (next.Reservation is { } reservation)
+                    (reserved ??= []).Add(reservation);
                 batch.RequestIds.Add(next.RequestId);
                 batch.Responses.Add(next.Response);
                 Outstanding--;
             }
 
-            if (!memory.IsMetered)
-                memory.Account.Release(reserved);
             if (batch.RequestIds.Count > 0)
                 sender.Tell(memory.IsMetered ? new MemoryTrackedResponses(batch, reserved) : batch);
         }

@@ -8,7 +8,7 @@ namespace TiKvActors.Actors.Metrics;
 internal static class GatewayMetrics
 {
     /// <param name="node">Returns null while the engines are closed.</param>
-    public static void Publish(NodeInstruments metrics, Func<NodeState?> node, MemoryQuota responses)
+    public static void Publish(NodeInstruments metrics, Func<NodeState?> node, ResponseQuota responses)
     {
         metrics.Gauge("tikv.gateway.requests", "Requests in progress on this node", () =>
             node()?.Requests.InFlight ?? 0

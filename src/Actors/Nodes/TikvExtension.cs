@@ -64,7 +64,7 @@ internal sealed class TikvExtension : IExtension
         EngineOwner = new EngineOwner(system, Settings, FailPoints, _log);
         RequestMonitor = new RequestMonitor(Address, Settings.RequestMonitor, TimeProvider.System, _log.SlowRequest);
         system.RegisterOnTermination(RequestMonitor.Dispose);
-        ResponseMemory = new MemoryQuota(Settings.Gateway.MaxResponsesBytes);
+        ResponseMemory = new ResponseQuota(Settings.Gateway.MaxResponsesBytes);
         var metrics = new NodeInstruments(Address);
         system.RegisterOnTermination(metrics.Dispose);
         system.RegisterOnTermination(OnTerminated);
@@ -155,7 +155,7 @@ internal sealed class TikvExtension : IExtension
     public Task<string> Broken { get; } = AssemblyLoadMonitor.First;
 
     /// <summary>The memory of the responses that are being built or sent (tikv.gateway.max-responses-size).</summary>
-    public MemoryQuota ResponseMemory { get; }
+    public ResponseQuota ResponseMemory { get; }
 
     /// <summary>The limit of all requests in progress (tikv.gateway.max-requests-size).</summary>
     public long MaxRequestsBytes => Settings.Gateway.MaxRequestsBytes;

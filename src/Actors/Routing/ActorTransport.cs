@@ -46,7 +46,7 @@ internal sealed class ActorTransport(
     /// <summary>
     /// If set, the responses of this node's regions count against this quota until their caller has got them.
     /// </summary>
-    public MemoryQuota? ResponseMemory { get; init; }
+    public ResponseQuota? ResponseMemory { get; init; }
 
     /// <summary>Returns the route for large requests to a node, by its address; null if there is none.</summary>
     public Func<string, BulkRoute?> FindRoute { get; init; } = _ => null;
@@ -71,7 +71,7 @@ internal sealed class ActorTransport(
         var route = isLocal ? null : ReserveRoute(address, request, attempt.Timeout);
         using var end = CancellationTokenSource.CreateLinkedTokenSource(attempt.Token, loss);
         // While the thread pool is busy, responses wait for it, and the readers continue making more.
-        using var memory = isLocal && ResponseMemory is { } quota ? new MemoryAccount(quota) : null;
+        using var memory = isLocal && ResponseMemory is { } quota ? quota.OpenAccount() : null;
         IRegionResponse response;
         try
         {

@@ -8,5 +8,5 @@ namespace TiKvActors.Actors.Routing;
 /// <param name="Memory">
 /// Keeps the response's memory reserved until the sender disposes it. Null: only until the response is sent.
 /// </param>
-internal sealed record LocalSubrequest(IRegionRequest Request, MemoryAccount? Memory)
+internal sealed record LocalSubrequest(IRegionRequest Request, ResponseQuota.Account? Memory)
     : INoSerializationVerificationNeeded;

@@ -44,7 +44,7 @@ internal sealed class NodeState(
     public required RequestMonitor RequestMonitor { get; init; }
 
     /// <summary>The memory of the responses that are being built or sent.</summary>
-    public required MemoryQuota ResponseMemory { get; init; }
+    public required ResponseQuota ResponseMemory { get; init; }
 
     /// <summary>
     /// Reports, once, that the node must stop, because the cluster continues without it. Called on any thread.

@@ -43,7 +43,8 @@ internal sealed class AnalyzeTableHandler : CoprocessorHandler
             throw UnsupportedRequestException.Malformed("an index has a column that is not scanned");
     }
 
-    public override long MemoryBytes => _sampleBytes + _columnStats.Sum(stats => stats.Distinct.MemoryBytes);
+    public override long MemoryBytes =>
+        _sampleBytes + _encoded.Capacity + _columnStats.Sum(stats => stats.Distinct.MemoryBytes);
 
     public override bool Add(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value)
     {

@@ -13,6 +13,7 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Node.Access;
 using TiKvActors.Node.Grpc.Admission;
+using TiKvActors.Node.Grpc.Services;
 using TiKvActors.Node.Web;
 using TiKvActors.Storage.Resources;
 
@@ -141,7 +142,10 @@ internal sealed class GrpcServer : IAsyncDisposable
     {
         const int LargeBytes = 64 << 10;
         await serve(context).ConfigureAwait(false);
-        if (context.Response.BodyWriter is { CanGetUnflushedBytes: true, UnflushedBytes: > LargeBytes } body)
+        if (context.Response.BodyWriter is not { CanGetUnflushedBytes: true, UnflushedBytes: > LargeBytes } body)
+            return;
+        using var timeout = new CancellationTokenSource(ResponseBacklog.SendTimeout);
+        await using (timeout.Token.Register(context.Abort).ConfigureAwait(false))
             await body.FlushAsync().ConfigureAwait(false);
     }
 

@@ -29,11 +29,12 @@ internal sealed record SessionSettings
     public static SessionSettings Read(Config system)
     {
         var txn = new SettingsSection(system.WithFallback(Reference), "tikv.txn");
+        var allBytes = txn.Size("max-sessions-size", auto: ResourceBudget.From(system).SessionBytes);
         return new SessionSettings
         {
             MaxSessions = txn.Count("max-sessions"),
-            MaxSessionBytes = txn.Size("max-session-size"),
-            MaxSessionsBytes = txn.Size("max-sessions-size", auto: ResourceBudget.From(system).SessionBytes),
+            MaxSessionBytes = Math.Min(txn.Size("max-session-size"), allBytes),
+            MaxSessionsBytes = allBytes,
             MaxResponseBytes = TikvSettings.MaxActorResponseBytes(system),
             OwnerLease = txn.PositiveTime("owner-lease"),
             IdleTimeout = txn.PositiveTime("idle-timeout"),

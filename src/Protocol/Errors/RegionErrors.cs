@@ -136,6 +136,17 @@ internal static class RegionErrors
             RaftEntryTooLarge = new() { RegionId = regionId, EntrySize = entryBytes },
         };
 
+    /// <summary>
+    /// Returns the error for a response that can never be sent. TiKV has none for that. Its clients don't retry
+    /// <c>raft_entry_too_large</c>, and it can be part of any response.
+    /// </summary>
+    public static Error ResponseTooLarge(string reason) =>
+        new()
+        {
+            Message = $"response too large: {reason}",
+            RaftEntryTooLarge = new() { IsResponse = true },
+        };
+
     public static Error ReadIndexNotReady(ulong regionId, string reason) =>
         new()
         {

@@ -53,7 +53,7 @@ internal sealed class RegionBatcher(RegionRouter router, CallEnvironment environ
 
     /// <param name="send">Sends the items to one region, once. Returns the items that must be sent again.</param>
     /// <param name="hasLargeResponses">
-    /// True if responses may exceed the maximum size. A store refuses such requests with the error that it is busy.
+    /// True if responses may exceed the maximum size. A refused request is then split.
     /// </param>
     public async Task RunAsync(
         Call call,

@@ -117,6 +117,10 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
     /// because an abandoned one may still be in use.
     /// </param>
     /// <param name="replicas">The replicas that may answer. Null: only the leader.</param>
+    /// <param name="isDivisible">
+    /// True if the caller asks for fewer rows after <see cref="Call.FailedOnBusyStore"/>. A response that is too large
+    /// then doesn't fail the call.
+    /// </param>
     /// <returns>
     /// The response. Null: the caller must locate the region again, which may have been split or merged, and retry.
     /// </returns>
@@ -124,7 +128,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
         Call call,
         CachedRegion region,
         Func<IRegionRequest> build,
-        IReplicaSelector? replicas = null
+        IReplicaSelector? replicas = null,
+        bool isDivisible = false
     )
         where TResponse : class, IRegionResponse
     {
@@ -177,6 +182,12 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
         _suspects.RecordResponse(peer.StoreId, response.RegionError, sentAt);
         if (response.RegionError is { } error)
         {
+            if (isDivisible && error.RaftEntryTooLarge is { IsResponse: true })
+            {
+                call.Failed(FailureKind.ServerIsBusy, error.Message);
+                return null;
+            }
+
             await OnRegionErrorAsync(call, error, region, peer).ConfigureAwait(false);
             replicas?.Failed();
             return null;

@@ -1,7 +1,7 @@
 namespace TiKvActors.Storage.Resources;
 
 /// <summary>
-/// Tracks how much of a <see cref="MemoryQuota"/> one user has reserved. The user is a gRPC call or the gateway.
+/// Tracks how much of a <see cref="MemoryQuota"/> one user has reserved. The user is a gRPC call.
 /// Disposing of the account releases whatever is still reserved, so a call that ends early doesn't use up the quota.
 /// Thread-safe.
 /// </summary>
@@ -11,13 +11,12 @@ internal sealed class MemoryAccount(MemoryQuota quota) : IDisposable
     private long _bytes;
     private bool _isDisposed;
 
-    /// <inheritdoc cref="MemoryQuota.TryTake"/>
     /// <returns>False if the quota has not enough free bytes, or the account is disposed.</returns>
-    public bool TryTake(long bytes, double upTo = 1)
+    public bool TryTake(long bytes)
     {
         lock (_gate)
         {
-            if (_isDisposed || !quota.TryTake(bytes, upTo))
+            if (_isDisposed || !quota.TryTake(bytes))
                 return false;
             _bytes += bytes;
             return true;

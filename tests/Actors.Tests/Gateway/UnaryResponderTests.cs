@@ -11,7 +11,7 @@ public sealed class UnaryResponderTests
     [Fact]
     public void Answered_request_does_not_keep_its_response_alive()
     {
-        using var account = new MemoryAccount(new MemoryQuota(1 << 20));
+        using var account = new ResponseQuota(1 << 20).OpenAccount();
         var (responder, response) = AnswerAnAsk(account);
         GC.Collect();
         Assert.False(response.IsAlive);
@@ -19,7 +19,7 @@ public sealed class UnaryResponderTests
     }
 
     [MethodImpl(MethodImplOptions.NoInlining)]
-    private static (UnaryResponder, WeakReference) AnswerAnAsk(MemoryAccount account)
+    private static (UnaryResponder, WeakReference) AnswerAnAsk(ResponseQuota.Account account)
     {
         var requester = new Requester();
         var responder = new UnaryResponder(requester, new ResponseMemory(account, IsMetered: true));

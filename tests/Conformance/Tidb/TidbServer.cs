@@ -28,7 +28,8 @@ public sealed class TidbServer : IAsyncLifetime
         if (RunningPort is not null)
             return;
         _playground = await PlaygroundProcess.StartAsync(
-            $"--ephemeral --stores 1 --tidb \"{Program}\" --set tikv.grpc.advertised-port=20161",
+            $"--ephemeral --stores 1 --tidb \"{Program}\" --set tikv.grpc.advertised-port=20161 "
+                + "--set tikv.resources.memory=2GiB",
             _offset
         );
     }

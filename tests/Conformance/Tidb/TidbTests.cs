@@ -22,7 +22,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     private readonly List<RecordedRequest> _recorded = [];
     private readonly Dictionary<string, int> _recordedFeatures = [];
 
-    private static string Reset => $"{PushDown.On}DROP TABLE IF EXISTS letters, large, imported";
+    private static string Reset => $"{PushDown.On}DROP TABLE IF EXISTS letters, large, wide, imported";
 
     private static bool IsRecording => Environment.GetEnvironmentVariable("TKV_REWRITE") == "1";
 
@@ -61,6 +61,27 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
         }
 
         Assert.Empty(await sql.QueryAsync("SELECT HEX(LEFT(s, 1)) FROM letters WHERE UPPER(s) <> u OR LOWER(s) <> l"));
+    }
+
+    [TidbFact]
+    public async Task Statements_without_paging_finish_on_a_region_that_exceeds_a_response()
+    {
+        await using var sql = await tidb.ConnectAsync(Reset);
+        await sql.ExecuteAsync("CREATE TABLE wide (id INT PRIMARY KEY, k INT, s VARCHAR(10000))");
+        foreach (var ids in Enumerable.Range(0, 8000).Chunk(500))
+        {
+            var rows = ids.Select(id => $"({id}, {id % 10}, RPAD({id}, 10000, 'x'))");
+            await sql.ExecuteAsync($"INSERT INTO wide VALUES {string.Join(',', rows)}");
+        }
+
+        await sql.ExecuteAsync("ANALYZE TABLE wide ALL COLUMNS");
+        await sql.ExecuteAsync("CREATE INDEX k ON wide (k, s(8)); ADMIN CHECK TABLE wide");
+
+        // TiDB evaluates TO_BASE64 itself, so it fetches the whole rows.
+        Assert.Equal(
+            ["8000|31996000"],
+            await sql.QueryAsync("SELECT COUNT(TO_BASE64(s)), SUM(id) FROM wide FORCE INDEX (k)")
+        );
     }
 
     [TidbFact]

@@ -101,7 +101,8 @@ test('what is too large, and what is too much', async () => {
   await raw('RawBatchPut', { pairs: pairs.slice(0, 5) }, 'a');
   // The playground's limit is 4 MiB.
   const { reply: scan } = await led('RawScan', ({ context }) => ({ context, start_key: key('a'), limit: 100 }));
-  assert.ok(Number(scan.region_error.server_is_busy?.backoff_ms) > 0, JSON.stringify(scan.region_error));
+  assert.ok(scan.region_error.raft_entry_too_large, JSON.stringify(scan.region_error));
+  assert.match(scan.region_error.message, /tikv.grpc.max-response-size/);
   assert.deepEqual(scan.kvs, []);
   await raw('RawDeleteRange', { start_key: key('a0'), end_key: key('a:') });
 });

@@ -4,6 +4,7 @@ using Google.Protobuf;
 using TiKvActors.Client;
 using TiKvActors.Cluster.Access;
 using TiKvActors.Hosting.Tests.Services;
+using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 using Xunit.Abstractions;
 using static TiKvActors.Hosting.Tests.Guards.SecuredCluster;
@@ -51,6 +52,44 @@ public sealed class HostileTenantTests(ITestOutputHelper print) : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Tenant_reads_large_values_beside_the_unread_responses_of_another()
+    {
+        await _cluster.Client("shop", "shop").Raw.PutAsync("large", new byte[500_000]);
+        await _victim.Raw.PutAsync("large", new byte[500_000]);
+        var context = await _cluster.ContextAsync(Key('r', 1));
+        context.MaxExecutionDurationMs = 2_000;
+        var http = _cluster.Http("shop", Ports.Store);
+        var unread = new List<HttpResponseMessage>();
+
+        await WorkBesideAsync("unread responses", FillMemoryAsync());
+
+        var values = await _victim.Raw.BatchGetAsync(Enumerable.Repeat("large", 16));
+        Assert.All(values, value => Assert.Equal(500_000, value?.Length));
+        // The attack has reached its limit.
+        Assert.Contains("max-responses-size", await unread[^1].Content.ReadAsStringAsync());
+        unread.ForEach(response => response.Dispose());
+
+        async Task FillMemoryAsync()
+        {
+            foreach (var (keys, calls) in new[] { (10_000, 4), (150, 4), (20, 16), (2, 50), (2, 1) })
+            {
+                var get = new RawBatchGetRequest
+                {
+                    Context = context,
+                    Keys = { Enumerable.Repeat(Key('r', 1, "large"), keys) },
+                };
+                var body = WireBytes.Frame(get.ToByteArray());
+                var sends = Enumerable
+                    .Range(0, calls)
+                    .Select(_ =>
+                        http.SendAsync(Post("/tikvpb.Tikv/RawBatchGet", body), HttpCompletionOption.ResponseHeadersRead)
+                    );
+                unread.AddRange(await Task.WhenAll(sends));
+            }
+        }
+    }
+
+    [Fact]
     public async Task Calls_to_PD_get_a_response_of_linear_size_or_are_refused()
     {
         var http = _cluster.Http("shop", Ports.Pd);
@@ -84,17 +123,20 @@ public sealed class HostileTenantTests(ITestOutputHelper print) : IAsyncLifetime
 
     internal static async Task<(string Status, byte[] Body)> SendAsync(HttpClient http, string path, byte[] body)
     {
-        using var request = new HttpRequestMessage(HttpMethod.Post, path)
+        using var request = Post(path, body);
+        using var response = await http.SendAsync(request);
+        var status = response.Headers.Concat(response.TrailingHeaders).Single(header => header.Key == "grpc-status");
+        return (status.Value.Single(), await response.Content.ReadAsByteArrayAsync());
+    }
+
+    private static HttpRequestMessage Post(string path, byte[] body) =>
+        new(HttpMethod.Post, path)
         {
             Version = HttpVersion.Version20,
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,
             Headers = { { "grpc-encoding", "gzip" } },
             Content = new ByteArrayContent(body) { Headers = { ContentType = new("application/grpc") } },
         };
-        using var response = await http.SendAsync(request);
-        var status = response.Headers.Concat(response.TrailingHeaders).Single(header => header.Key == "grpc-status");
-        return (status.Value.Single(), await response.Content.ReadAsByteArrayAsync());
-    }
 
     /// <summary>Repeats a request without pause, and prints how the first one was answered.</summary>
     private async Task RunAsync(Attack attack)

@@ -19,7 +19,7 @@ public sealed class BatchCommandsStreamTests : IAsyncLifetime
     private const int ValueBytes = 1 << 20;
 
     private readonly ActorSystem _system = ActorSystem.Create("streams");
-    private readonly MemoryQuota _memory = new(long.MaxValue);
+    private readonly ResponseQuota _memory = new(long.MaxValue);
 
     public Task InitializeAsync() => Task.CompletedTask;
 
@@ -32,7 +32,7 @@ public sealed class BatchCommandsStreamTests : IAsyncLifetime
         var stream = new BatchCommandsStream(
             _system,
             _system.ActorOf(Props.Create(() => new Store())),
-            new MemoryAccount(_memory)
+            _memory.OpenAccount()
         );
         // A second batch could find the stream full already.
         var requests = Batch(0, Gets, new RawGetRequest());
@@ -67,13 +67,31 @@ public sealed class BatchCommandsStreamTests : IAsyncLifetime
         Assert.All(taken.Values.Where(r => r.RawPut is not null), r => Assert.Null(r.RawPut.RegionError));
     }
 
+    [Fact]
+    public async Task Stream_stalls_when_a_response_stays_unread_for_too_long()
+    {
+        var time = new VirtualTime();
+        var store = _system.ActorOf(Props.Create(() => new Store()));
+        var stream = new BatchCommandsStream(_system, store, _memory.OpenAccount()) { Time = time };
+        await stream.SubmitAsync(Batch(0, 1, new RawGetRequest()), CancellationToken.None);
+        await Eventually.TrueAsync(() => stream.IsAnswered, "the get is answered");
+        time.Pass(ResponseBacklog.SendTimeout / 2);
+
+        _ = stream.TakeAllAsync(_ => new TaskCompletionSource().Task, CancellationToken.None);
+
+        Assert.False(stream.Stalled.IsCancellationRequested);
+        Assert.True(time.TryFireNext());
+        Assert.True(stream.Stalled.IsCancellationRequested);
+        Assert.Equal(ResponseBacklog.SendTimeout.TotalSeconds, time.GetElapsedTime(0).TotalSeconds, precision: 3);
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task Stream_ends_when_its_store_stops(bool withItsSystem)
     {
         var store = _system.ActorOf(Props.Create(() => new Store()));
-        var stream = new BatchCommandsStream(_system, store, new MemoryAccount(_memory));
+        var stream = new BatchCommandsStream(_system, store, _memory.OpenAccount());
         var taken = new TaskCompletionSource();
         var taking = stream.TakeAllAsync(
             _ =>
@@ -98,9 +116,7 @@ public sealed class BatchCommandsStreamTests : IAsyncLifetime
     {
         var store = _system.ActorOf(Props.Create(() => new Store()));
         await _system.Terminate();
-        var refusal = Assert.Throws<RpcException>(() =>
-            new BatchCommandsStream(_system, store, new MemoryAccount(_memory))
-        );
+        var refusal = Assert.Throws<RpcException>(() => new BatchCommandsStream(_system, store, _memory.OpenAccount()));
         Assert.Equal(StatusCode.Unavailable, refusal.StatusCode);
     }
 
@@ -110,7 +126,7 @@ public sealed class BatchCommandsStreamTests : IAsyncLifetime
         var stream = new BatchCommandsStream(
             _system,
             _system.ActorOf(Props.Create(() => new Store())),
-            new MemoryAccount(_memory)
+            _memory.OpenAccount()
         );
         var requests = new MemoryQuota(100);
         using var account = new MemoryAccount(requests);
@@ -153,12 +169,9 @@ public sealed class BatchCommandsStreamTests : IAsyncLifetime
                     RequestIds = { batch.RequestIds[i] },
                     Responses = { BatchCommandsCases.ToResponse(response) },
                 };
-                Sender.Tell(
-                    new MemoryTrackedResponses(
-                        reply,
-                        response is RawGetResponse && memory.TryTake(ValueBytes) ? ValueBytes : 0
-                    )
-                );
+                var reservation = memory.Open(keyspace: 0, canWait: false)!;
+                reservation.TryGrow(response is RawGetResponse ? ValueBytes : 0);
+                Sender.Tell(new MemoryTrackedResponses(reply, [reservation]));
             }
         }
     }

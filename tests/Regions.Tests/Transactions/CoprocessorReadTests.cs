@@ -25,6 +25,7 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
     private readonly List<IMessage> _responses = [];
     private Random _random = new(1);
     private long _freeBytes = long.MaxValue;
+    private long _maxMemoryBytes = long.MaxValue;
     private int _slices;
 
     public CoprocessorReadTests()
@@ -69,6 +70,42 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         Assert.Equal(isDescending ? expected.Reverse() : expected, found);
         Assert.Equal(pageRows == 0 ? 1 : 12, pages);
         Assert.InRange(_slices, pages + 10, Rows);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Large_request_without_paging_is_divided_into_buckets_that_fit(bool isDescending)
+    {
+        _maxMemoryBytes = 40_000;
+        _rows.Lock(Key(1500), 15);
+        var request = Scan(isDescending, (0, Rows));
+        request.Context.BucketsVersion = 1ul << 60;
+
+        var buckets = Respond(request).RegionError.BucketVersionNotMatch;
+
+        Assert.True(buckets.Version > request.Context.BucketsVersion);
+        Assert.InRange(buckets.Keys.Count, 8, 24);
+        _rows.Unlock(Key(1500));
+        int[] bounds = [0, .. buckets.Keys.Select(key => int.Parse(key.Span[Table.Length..])), Rows];
+        var found = bounds.Zip(bounds[1..]).SelectMany(bucket => IdsOf(Respond(Scan(isDescending, bucket))).Order());
+        Assert.Equal(Enumerable.Range(0, Rows), found);
+    }
+
+    [Fact]
+    public void Buckets_are_limited_in_number_and_a_row_that_never_fits_gets_a_final_error()
+    {
+        _maxMemoryBytes = 1 << 20;
+
+        Assert.Equal(256, Respond(Wide(300)).RegionError.BucketVersionNotMatch.Keys.Count);
+        Assert.NotNull(Respond(Wide(1000)).RegionError.RaftEntryTooLarge);
+
+        // Each row has the square of the size.
+        static Request Wide(int size) =>
+            Project(
+                Scan(false, (0, Rows)),
+                Apply(ScalarFuncSig.Replace, new string('a', size), "a", new string('b', size))
+            );
     }
 
     [Fact]
@@ -255,6 +292,9 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
                     request,
                     deadline,
                     new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEventListener.None)
+                    {
+                        MaxMemoryBytes = _maxMemoryBytes,
+                    }
                 )
                 .Request!;
 

@@ -17,10 +17,34 @@ public sealed class ResponseMemoryTests : IDisposable
         .. Enumerable.Range(0, Rows).Select(i => ByteString.CopyFromUtf8($"key{i:D2}")),
     ];
 
+    private static readonly ByteString _unlocked = ByteString.CopyFromUtf8("unlocked");
+
     private static readonly Dictionary<string, Func<IRegionRequest>> _reads = new()
     {
         ["get"] = () => new GetRequest { Key = _keys[0], Version = 1000 },
         ["batch get"] = () => new BatchGetRequest { Keys = { _keys }, Version = 1000 },
+        ["batch get of one key"] = () =>
+            new BatchGetRequest { Keys = { Enumerable.Repeat(_keys[0], Rows) }, Version = 1000 },
+        ["secondary locks"] = () => new CheckSecondaryLocksRequest { Keys = { _keys }, StartVersion = 2000 },
+        ["pessimistic lock"] = () =>
+            new PessimisticLockRequest
+            {
+                Mutations =
+                {
+                    new Mutation { Op = Op.PessimisticLock, Key = _unlocked },
+                },
+                PrimaryLock = _unlocked,
+                StartVersion = 1000,
+                ForUpdateTs = 1000,
+                ReturnValues = true,
+            },
+        ["compare-and-swap"] = () =>
+            new RawCASRequest
+            {
+                Key = ByteString.CopyFrom([.. MvccRows.Key("unlocked"), .. BitConverter.GetBytes(~10ul).Reverse()]),
+                PreviousValue = ByteString.CopyFromUtf8(new string('v', ValueBytes)),
+                Value = _unlocked,
+            },
         ["scan"] = () => new ScanRequest { Limit = Rows, Version = 1000 },
         ["scan of locks"] = () => new ScanLockRequest { MaxVersion = 5000 },
         ["versions"] = () => new MvccGetByKeyRequest { Key = _keys[0] },
@@ -34,6 +58,7 @@ public sealed class ResponseMemoryTests : IDisposable
 
     public ResponseMemoryTests()
     {
+        _rows.Put("unlocked", 10, 11, new string('v', ValueBytes));
         foreach (var key in _keys)
         {
             _rows.Put(key.ToStringUtf8(), 10, 11, new string('v', ValueBytes));
@@ -57,6 +82,27 @@ public sealed class ResponseMemoryTests : IDisposable
         Assert.InRange(refused.CalculateSize(), 1, 500);
     }
 
+    [Theory, MemberData(nameof(Reads))]
+    public void Read_that_can_never_fit_gets_a_final_error_that_names_the_limit(string read)
+    {
+        var error = Respond(_reads[read](), long.MaxValue, maxMemoryBytes: 5000).Response.RegionError;
+
+        Assert.NotNull(error?.RaftEntryTooLarge);
+        Assert.Contains("tikv.gateway.max-responses-size", error.Message);
+    }
+
+    [Fact]
+    public void Full_batch_get_stops_reading_values()
+    {
+        var request = new BatchGetRequest { Keys = { Enumerable.Repeat(_unlocked, 20_000) }, Version = 1000 };
+        var before = GC.GetAllocatedBytesForCurrentThread();
+
+        var response = (BatchGetResponse)Respond(request, long.MaxValue, maxResponseBytes: 2 << 20).Response;
+
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 50 << 20);
+        Assert.Equal(request.Keys.Count, response.Pairs.Count);
+    }
+
     [Fact]
     public void Small_read_needs_no_reservation() =>
         Assert.Null(
@@ -71,18 +117,37 @@ public sealed class ResponseMemoryTests : IDisposable
             ).Response.RegionError
         );
 
-    private (IRegionResponse Response, long Reserved) Respond(IRegionRequest request, long freeBytes)
+    private (IRegionResponse Response, long Reserved) Respond(
+        IRegionRequest request,
+        long freeBytes,
+        long maxMemoryBytes = long.MaxValue,
+        int maxResponseBytes = int.MaxValue
+    )
     {
         request.Context = new Context { ApiVersion = APIVersion.V1 };
         var responder = new Responder(freeBytes);
-        var scope = new RequestScope(responder, APIVersion.V1, int.MaxValue, IRegionEventListener.None);
+        var scope = new RequestScope(responder, APIVersion.V1, maxResponseBytes, IRegionEventListener.None)
+        {
+            MaxMemoryBytes = maxMemoryBytes,
+        };
         var (read, _) = new RequestFactory(_clock, new PdTime(_clock), Random.Shared).Create(
             request,
             TimeSpan.MaxValue,
             scope
         );
         using var snapshot = _rows.Snapshot();
-        ((ReadRequest)read!).Execute(snapshot, new Region(), _clock);
+        if (read is LatchedRequest command)
+        {
+            command.Decide(snapshot, new Region(), _clock);
+            var write = (LatchedDecision.Write)command.Conclude(highestReadTs: null);
+            command.Complete();
+            Assert.True(write.Bytes == 0 || responder.Responses is [IRegionResponse { RegionError: null }]);
+        }
+        else
+        {
+            ((ReadRequest)read!).Execute(snapshot, new Region(), _clock);
+        }
+
         return ((IRegionResponse)Assert.Single(responder.Responses), responder.Reserved);
     }
 

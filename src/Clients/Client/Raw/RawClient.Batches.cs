@@ -35,8 +35,11 @@ internal sealed partial class RawClient
                         async (part, region, share) =>
                         {
                             var response = await Router
-                                .TryAsync<RawBatchGetResponse>(part, region, () =>
-                                    new RawBatchGetRequest { Keys = { share.Select(i => i.RequestKey) } }
+                                .TryAsync<RawBatchGetResponse>(
+                                    part,
+                                    region,
+                                    () => new RawBatchGetRequest { Keys = { share.Select(i => i.RequestKey) } },
+                                    isDivisible: share.Count > 1
                                 )
                                 .ConfigureAwait(false);
                             if (response is null)

@@ -85,7 +85,10 @@ internal sealed partial class RawClient
             var limit = size.Next(left);
             RawScanRequest Page() =>
                 cursor.NextPage(region, new RawScanRequest { Limit = limit, KeyOnly = options.KeysOnly });
-            if (await Router.TryAsync<RawScanResponse>(call, region, Page).ConfigureAwait(false) is not { } page)
+            var page = await Router
+                .TryAsync<RawScanResponse>(call, region, Page, isDivisible: limit > 1)
+                .ConfigureAwait(false);
+            if (page is null)
             {
                 if (call.FailedOnBusyStore)
                     size.RecordRefusal();

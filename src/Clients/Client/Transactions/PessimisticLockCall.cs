@@ -86,7 +86,7 @@ internal sealed class PessimisticLockCall(
     {
         _forUpdateTs = forUpdateTs;
         _conflict = null;
-        await cluster.Shares.RunAsync(call, items, LockAsync).ConfigureAwait(false);
+        await cluster.Shares.RunAsync(call, items, LockAsync, hasLargeResponses: true).ConfigureAwait(false);
         return _conflict is null;
     }
 
@@ -97,7 +97,12 @@ internal sealed class PessimisticLockCall(
         if (RemainingWait < storeWait)
             storeWait = RemainingWait;
         var response = await cluster
-            .Router.TryAsync<PessimisticLockResponse>(part, region, () => Request(share, storeWait))
+            .Router.TryAsync<PessimisticLockResponse>(
+                part,
+                region,
+                () => Request(share, storeWait),
+                isDivisible: share.Count > 1
+            )
             .ConfigureAwait(false);
         if (response is null)
             return share;

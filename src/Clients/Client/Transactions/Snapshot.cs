@@ -93,7 +93,8 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
                                             Keys = { share.Select(i => i.RequestKey) },
                                             Version = Timestamp,
                                         },
-                                    replicas
+                                    replicas,
+                                    isDivisible: share.Count > 1
                                 )
                                 .ConfigureAwait(false);
                             if (response is null)
@@ -217,7 +218,8 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
                                 Version = Timestamp,
                             }
                         ),
-                    replicas
+                    replicas,
+                    isDivisible: limit > 1
                 )
                 .ConfigureAwait(false);
             if (page is null && call.FailedOnBusyStore)

@@ -28,10 +28,11 @@ internal sealed class BatchCommandsStream
     private readonly Channel<Unsent> _responses = Channel.CreateUnbounded<Unsent>(
         new UnboundedChannelOptions { SingleReader = true, SingleWriter = true }
     );
+    private readonly CancellationTokenSource _stalled = new();
     private readonly SemaphoreSlim _room = new(0);
     private readonly ResponseBacklog _backlog = new();
     private readonly ConcurrentDictionary<ulong, RequestCharge> _charges = new(SeededHashComparer.Instance);
-    private readonly MemoryAccount _memory;
+    private readonly ResponseQuota.Account _memory;
     private readonly IActorRef _kv;
     private readonly IActorRef _actor;
     private int _open;
@@ -44,7 +45,7 @@ internal sealed class BatchCommandsStream
     /// The account of the responses. The caller disposes it, which releases those that were never taken.
     /// </param>
     /// <exception cref="RpcException">UNAVAILABLE: the actor system is stopping.</exception>
-    public BatchCommandsStream(ActorSystem system, IActorRef kv, MemoryAccount memory)
+    public BatchCommandsStream(ActorSystem system, IActorRef kv, ResponseQuota.Account memory)
     {
         _kv = kv;
         _memory = memory;
@@ -58,6 +59,11 @@ internal sealed class BatchCommandsStream
             throw RpcErrors.Unavailable(Stopped);
         }
     }
+
+    public TimeProvider Time { get; init; } = TimeProvider.System;
+
+    /// <summary>Cancelled if the client doesn't read its responses. The caller must then abort the call.</summary>
+    public CancellationToken Stalled => _stalled.Token;
 
     /// <exception cref="RpcException">INVALID_ARGUMENT: two requests in progress have the same id.</exception>
     public async Task SubmitAsync(BatchPart part, CancellationToken cancellation)
@@ -77,7 +83,7 @@ internal sealed class BatchCommandsStream
         Interlocked.Add(ref _open, count);
         Interlocked.Add(ref _unanswered, count);
         if (refusals is not null)
-            _actor.Tell(new MemoryTrackedResponses(refusals, ReservedBytes: 0));
+            _actor.Tell(new MemoryTrackedResponses(refusals));
         if (batch.RequestIds.Count > 0)
             _kv.Tell(
                 new MemoryTrackedRequest(batch, _memory) { Tenant = part.Tenant, ObjectBytes = part.ObjectBytes },
@@ -99,10 +105,13 @@ internal sealed class BatchCommandsStream
     /// </exception>
     public async Task TakeAllAsync(Func<BatchCommandsResponse, Task> send, CancellationToken cancellation)
     {
-        await foreach (var ((batch, reserved), bytes, charges) in _responses.Reader.ReadAllAsync(cancellation))
+        await foreach (var (responses, bytes, charges, readyAt) in _responses.Reader.ReadAllAsync(cancellation))
         {
-            await send(batch);
-            _memory.Release(reserved);
+            var batch = responses.Batch;
+            var sending = send(batch);
+            using (sending.IsCompleted ? null : StartSendTimer(readyAt))
+                await sending;
+            responses.Release();
             _backlog.Remove(bytes);
             charges?.ForEach(charge => charge.Release());
             if (ReferenceEquals(batch, _unsentRefusals))
@@ -119,18 +128,21 @@ internal sealed class BatchCommandsStream
     /// <summary>Whether all submitted requests are answered, even if the client has not taken the responses.</summary>
     internal bool IsAnswered => Volatile.Read(ref _unanswered) == 0;
 
+    private ITimer StartSendTimer(long readyAt)
+    {
+        var left = ResponseBacklog.SendTimeout - Time.GetElapsedTime(readyAt);
+        var due = left > TimeSpan.Zero ? left : TimeSpan.Zero;
+        return Time.CreateTimer(_ => _stalled.Cancel(), null, due, Timeout.InfiniteTimeSpan);
+    }
+
     private void Enqueue(MemoryTrackedResponses responses)
     {
         var charges = TakeCharges(responses.Batch);
         charges?.ForEach(charge => charge.EndTurns());
         var bytes = _backlog.Add(responses.Batch, out var areReadsRefused);
         if (areReadsRefused)
-        {
-            _memory.Release(responses.ReservedBytes);
-            responses = responses with { ReservedBytes = 0 };
-        }
-
-        _responses.Writer.TryWrite(new Unsent(responses, bytes, charges));
+            responses.Release();
+        _responses.Writer.TryWrite(new Unsent(responses, bytes, charges, Time.GetTimestamp()));
         Interlocked.Add(ref _unanswered, -responses.Batch.RequestIds.Count);
     }
 
@@ -151,7 +163,12 @@ internal sealed class BatchCommandsStream
         return charges;
     }
 
-    private readonly record struct Unsent(MemoryTrackedResponses Responses, int Bytes, List<RequestCharge>? Charges);
+    private readonly record struct Unsent(
+        MemoryTrackedResponses Responses,
+        int Bytes,
+        List<RequestCharge>? Charges,
+        long ReadyAt
+    );
 
     private sealed class Ended
     {

@@ -53,7 +53,7 @@ internal sealed class InProcessKvService(
             return refusal;
         rules.Prepare(copy, timeout);
 
-        using var memory = new MemoryAccount(gateway.ResponseMemory);
+        using var memory = gateway.ResponseMemory.OpenAccount();
         using var end = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, gateway.Stopped);
         try
         {
@@ -83,7 +83,7 @@ internal sealed class InProcessKvService(
     {
         private readonly CancellationTokenSource _stopped = new();
 
-        public WatchedGateway(IActorRef actor, MemoryQuota responseMemory)
+        public WatchedGateway(IActorRef actor, ResponseQuota responseMemory)
         {
             Actor = actor;
             ResponseMemory = responseMemory;
@@ -92,7 +92,7 @@ internal sealed class InProcessKvService(
 
         public IActorRef Actor { get; }
 
-        public MemoryQuota ResponseMemory { get; }
+        public ResponseQuota ResponseMemory { get; }
 
         /// <summary>Cancelled when the gateway has stopped. Its remaining requests may never be answered.</summary>
         public CancellationToken Stopped => _stopped.Token;

@@ -177,6 +177,7 @@ internal sealed class KvService(ActorBridge actors, StoreCallLimits rules, NodeA
     )
     {
         var stream = new BatchCommandsStream(actors.System, actors.AnyGateway(), MemoryOf(context));
+        using var abort = stream.Stalled.Register(context.GetHttpContext().Abort);
         try
         {
             await DuplexStreaming
@@ -220,9 +221,9 @@ internal sealed class KvService(ActorBridge actors, StoreCallLimits rules, NodeA
     /// <summary>
     /// Opens an account for the memory of a call's responses. It is closed when the last byte of the call is sent.
     /// </summary>
-    private MemoryAccount MemoryOf(ServerCallContext context)
+    private ResponseQuota.Account MemoryOf(ServerCallContext context)
     {
-        var memory = new MemoryAccount(actors.Node.ResponseMemory);
+        var memory = actors.Node.ResponseMemory.OpenAccount(RequestReader.Of(context).Account.Budget.Tenant);
         context.GetHttpContext().Response.RegisterForDispose(memory);
         return memory;
     }

@@ -12,7 +12,7 @@ namespace TiKvActors.Node.Grpc.Services;
 /// </summary>
 internal sealed class ResponseBacklog
 {
-    /// <summary>Read responses beyond this limit are replaced. A single response may be longer.</summary>
+    /// <summary>Read responses beyond this limit are replaced, unless they are large.</summary>
     public const long MaxBytes = 64 << 20;
 
     private const long LargeBytes = 4 << 20;
@@ -21,6 +21,9 @@ internal sealed class ResponseBacklog
 
     private long _bytes;
 
+    /// <summary>A call is aborted if its client takes longer to read a response. TiDB doesn't wait longer.</summary>
+    public static TimeSpan SendTimeout { get; } = TimeSpan.FromSeconds(60);
+
     public bool IsLarge => Volatile.Read(ref _bytes) >= LargeBytes;
 
     /// <returns>The number of bytes that the batch takes, for <see cref="Remove"/>.</returns>
@@ -28,7 +31,8 @@ internal sealed class ResponseBacklog
     {
         var bytes = batch.CalculateSize();
         var waiting = Volatile.Read(ref _bytes);
-        areReadsRefused = waiting > 0 && waiting + bytes > MaxBytes;
+        // A large response has queued for its memory, and would starve if it were refused here.
+        areReadsRefused = waiting + bytes > MaxBytes && bytes < LargeBytes;
         if (areReadsRefused)
         {
             for (var i = 0; i < batch.Responses.Count; i++)

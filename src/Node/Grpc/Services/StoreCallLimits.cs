@@ -1,18 +1,17 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Regions.Transactions.Reads;
 
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
 /// Applies the limits of the store's port to requests and responses. TiKV's clients don't understand truncated
 /// responses. So requests allow responses of up to <paramref name="maxResponseBytes"/>, and a request whose response
-/// would be longer fails with <c>server_is_busy</c>. Thread-safe.
+/// would be longer fails with <see cref="RegionErrors.ResponseTooLarge"/>. Thread-safe.
 /// </summary>
 internal sealed class StoreCallLimits(uint maxResponseBytes, LeaderRedirectTracker redirections)
 {
-    private static readonly TimeSpan _backoff = TimeSpan.FromSeconds(1);
-
     public void Prepare(IRegionRequest request, TimeSpan? timeLeft)
     {
         var context = request.Context ??= new Context();
@@ -31,34 +30,30 @@ internal sealed class StoreCallLimits(uint maxResponseBytes, LeaderRedirectTrack
         RefuseIfTruncated(reply);
     }
 
-    private static void RefuseIfTruncated(IRegionResponse response)
+    private void RefuseIfTruncated(IRegionResponse response)
     {
         switch (response)
         {
             case RawScanResponse { ResumeKey.IsEmpty: false } scan:
                 scan.ResumeKey = ByteString.Empty;
-                scan.RegionError = Busy();
+                scan.RegionError = TooLarge();
                 scan.Kvs.Clear();
                 break;
             case ScanResponse { ResumeKey.IsEmpty: false } scan:
                 scan.ResumeKey = ByteString.Empty;
-                scan.RegionError = Busy();
+                scan.RegionError = TooLarge();
                 scan.Pairs.Clear();
                 break;
-            case BatchGetResponse get when get.Pairs.Any(p => p.Error is { Retryable.Length: > 0, Conflict: null }):
-                get.Pairs.Clear();
-                get.RegionError = Busy();
-                break;
-            case RawBatchGetResponse get when get.Pairs.Any(p => p.Error is { Retryable.Length: > 0 }):
-                get.Pairs.Clear();
-                get.RegionError = Busy();
+            case (BatchGetResponse or RawBatchGetResponse)
+            and IPairsResponse get when get.Rows.Any(BatchGetCollector.IsOmitted):
+                get.Rows.Clear();
+                get.RegionError = TooLarge();
                 break;
         }
     }
 
-    private static Protocol.Errorpb.Error Busy() =>
-        RegionErrors.ServerIsBusy(
-            "the response exceeds tikv.grpc.max-response-size: request fewer keys at a time",
-            _backoff
+    private Protocol.Errorpb.Error TooLarge() =>
+        RegionErrors.ResponseTooLarge(
+            $"it exceeds tikv.grpc.max-response-size ({maxResponseBytes} bytes): request fewer rows at a time"
         );
 }

@@ -28,6 +28,8 @@ internal sealed class CheckSecondaryLocks(CheckSecondaryLocksRequest request) : 
             if (isOwn && found!.Kind != LockKind.Pessimistic)
             {
                 response.Locks.Add(found.ToLockInfo(key.Span));
+                if (Scope?.TryReserveRow(response.Locks[^1].CalculateSize()) == false)
+                    break;
                 continue;
             }
 

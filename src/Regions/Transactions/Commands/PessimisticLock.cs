@@ -77,6 +77,8 @@ internal sealed class PessimisticLock : TxnCommand
                 : LockAgain(reader, writes, key, found, mustNotExist);
             if (result.Error is not null)
                 return new TxnDecision.Respond(Fail(result.Error));
+            if (!result.Value.IsEmpty && Scope?.TryReserveRow(result.Value.Length) == false)
+                return new TxnDecision.Respond(new PessimisticLockResponse());
             Add(response, result);
         }
 

@@ -23,6 +23,12 @@ internal abstract class TxnCommand
     /// </summary>
     public virtual ulong ReadTs => 0;
 
+    /// <summary>
+    /// Limits the memory of a response that grows with the data; null for no limit. A command that gets no memory must
+    /// respond without writes, because its response is replaced by an error.
+    /// </summary>
+    public RequestScope? Scope { get; set; }
+
     /// <summary>Depends only on the command and what it reads, so it may be called more than once.</summary>
     /// <param name="region">The region as it was when the snapshot was taken; its range bounds scans.</param>
     /// <exception cref="Storage.CorruptionException">A record cannot be read.</exception>

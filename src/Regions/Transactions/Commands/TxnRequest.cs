@@ -56,6 +56,8 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
             RecentWriteFilter = RecentWriteFilter,
             KnownLocks = KnownLocks,
         };
+        scope.DiscardRows();
+        _command.Scope = scope;
         _decision = _command.Decide(reader, region);
     }
 

@@ -32,7 +32,7 @@ internal sealed class ApiV1Responder(IResponder inner, bool isWrite) : IResponde
             response.WithError(error.Message);
         }
         // The details of other errors are about a region that the client has not asked.
-        else if (error.ServerIsBusy is null)
+        else if (error is { ServerIsBusy: null, RaftEntryTooLarge: null })
         {
             response.RegionError = RegionErrors.Other(error.Message);
         }

@@ -130,15 +130,17 @@ internal sealed class RawBatchGet(RawBatchGetRequest request, TimeSpan deadline,
         var pairs = new BatchGetCollector(response.Pairs, Scope.MaxResponseBytes);
         for (var i = 0; i < _keys.Length; i++)
         {
-            if (
-                ReadLive(snapshot, RawRequestValidator.Family(request.Cf), _keys[i], clock.UnixMilliseconds)
-                    is { } found
-                && !Scope.TryReserveRow(pairs.Add(new KvPair { Key = request.Keys[i], Value = found.Value }))
-            )
+            var pair = pairs.SkipsReads ? BatchGetCollector.Omitted(request.Keys[i]) : ReadPair(i);
+            if (pair is not null && !Scope.TryReserveRow(pairs.Add(pair)))
                 break;
         }
 
         Scope.Respond(response);
+
+        KvPair? ReadPair(int i) =>
+            ReadLive(snapshot, RawRequestValidator.Family(request.Cf), _keys[i], clock.UnixMilliseconds) is { } found
+                ? new KvPair { Key = request.Keys[i], Value = found.Value }
+                : null;
     }
 }
 

@@ -106,6 +106,9 @@ internal sealed class RawCompareAndSwap(RawCASRequest request, TimeSpan deadline
         _matches = request.PreviousNotExist
             ? _current is null
             : _current is not null && _current.Equals(request.PreviousValue);
+        // Without memory for the previous value, the response becomes an error, so nothing may be written.
+        scope.DiscardRows();
+        _matches &= scope.TryReserveRow(_current?.Length ?? 0);
     }
 
     public override LatchedDecision Conclude(ulong? highestReadTs)

@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using Google.Protobuf.Collections;
 using TiKvActors.Protocol.Kvrpcpb;
 
@@ -13,11 +14,29 @@ internal sealed class BatchGetCollector(RepeatedField<KvPair> pairs, int maxByte
     // Keep this text short and without sizes: a response may contain it thousands of times.
     private const string DoesNotFit = "does not fit max_response_bytes";
 
+    /// <summary>Values that don't fit are read up to this total, to find out which keys are absent.</summary>
+    private const int MaxDroppedBytes = 8 << 20;
+
     private int _left = maxBytes;
-    private bool _isFull;
+    private long _droppedBytes;
 
     // Only pairs before this index may still have values that can be removed to make space.
     private int _lastValue;
+
+    public bool IsFull { get; private set; }
+
+    /// <summary>True if the caller should add <see cref="Omitted"/> pairs instead of reading further keys.</summary>
+    public bool SkipsReads => _droppedBytes >= MaxDroppedBytes;
+
+    /// <summary>Returns the pair for a key that the client has to request again.</summary>
+    public static KvPair Omitted(ByteString key) =>
+        new()
+        {
+            Key = key,
+            Error = new KeyError { Retryable = DoesNotFit },
+        };
+
+    public static bool IsOmitted(KvPair pair) => pair.Error is { Retryable.Length: > 0, Conflict: null };
 
     /// <param name="pair">
     /// A pair with a value or an error. It may come from a partial response in which values were already replaced by
@@ -27,10 +46,11 @@ internal sealed class BatchGetCollector(RepeatedField<KvPair> pairs, int maxByte
     public int Add(KvPair pair)
     {
         var bytes = BytesOf(pair);
-        if (pair.Error is null && (_isFull || bytes > _left))
+        if (pair.Error is null && (IsFull || bytes > _left))
         {
-            _isFull = true;
-            pair = WithoutValue(pair);
+            IsFull = true;
+            _droppedBytes += bytes;
+            pair = Omitted(pair.Key);
             bytes = BytesOf(pair);
         }
 
@@ -52,22 +72,15 @@ internal sealed class BatchGetCollector(RepeatedField<KvPair> pairs, int maxByte
         while (_left < 0 && _lastValue > 0)
         {
             var victim = pairs[--_lastValue];
-            var error = WithoutValue(victim);
+            var error = Omitted(victim.Key);
             var gain = BytesOf(victim) - BytesOf(error);
             if (victim.Error is not null || gain <= 0)
                 continue;
-            _isFull = true;
+            IsFull = true;
             _left += gain;
             pairs[_lastValue] = error;
         }
     }
-
-    private static KvPair WithoutValue(KvPair pair) =>
-        new()
-        {
-            Key = pair.Key,
-            Error = new KeyError { Retryable = DoesNotFit },
-        };
 
     private static int BytesOf(KvPair pair) =>
         pair.Error is null

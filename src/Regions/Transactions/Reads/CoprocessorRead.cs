@@ -55,9 +55,12 @@ internal sealed class CoprocessorRead : SnapshotRead
     private readonly List<(ByteString Start, ByteString End)> _ranges;
     private readonly ScanDetailV2 _scanned = new();
     private readonly Response _response = new();
+    private readonly BucketPlanner _buckets;
+    private DateTimeOffset _startedAt;
     private CoprocessorHandler? _handler;
     private int _current;
     private byte[] _keyBuffer = [];
+    private long _handlerBytes;
     private long _reservedBytes;
     private TimeSpan _elapsed;
     private TimeSpan? _firstSliceAt;
@@ -69,6 +72,8 @@ internal sealed class CoprocessorRead : SnapshotRead
     {
         _request = request;
         _nonce = nonce;
+        // Two buckets must still fit when their buffered rows are encoded, which triples their memory.
+        _buckets = new BucketPlanner(Math.Min(scope.MaxMemoryBytes / 8, scope.MaxResponseBytes / 2));
         _keyspaceBytes = request.Context.ApiVersion == APIVersion.V2 ? KeyspaceKeys.PrefixBytes : 0;
         var keys = new TxnKeyValidator(request.Context, scope.Mode);
         _ranges = [.. RangesOf(request).SelectMany(r => keys.RegionRangesOf(r.Start, r.End))];
@@ -133,7 +138,7 @@ internal sealed class CoprocessorRead : SnapshotRead
             HasNextSlice = outcome == Outcome.SliceIsOver;
             if (HasNextSlice)
                 return;
-            if (outcome != Outcome.Failed)
+            if (outcome != Outcome.Failed && !_buckets.IsDividing)
                 _response.Data = _handler!.Finish(_elapsed);
         }
         catch (SqlException e)
@@ -143,6 +148,13 @@ internal sealed class CoprocessorRead : SnapshotRead
         catch (UnsupportedRequestException e)
         {
             _response.OtherError = e.Message;
+        }
+
+        // This replaces the error of a row, too: the statement may end before it reaches that bucket.
+        if (_buckets.IsDividing)
+        {
+            Fail(_buckets.ToError(Context.BucketsVersion, clock.UnixMilliseconds));
+            return;
         }
 
         var time = new TimeDetailV2 { ProcessWallTimeNs = (ulong)_elapsed.TotalNanoseconds };
@@ -161,12 +173,19 @@ internal sealed class CoprocessorRead : SnapshotRead
         var planBytes = Math.Max(objectBytes, (long)PlanExpansion * _request.Data.Length);
         if (!Scope.TryReserveRow(int.CreateSaturating(planBytes)))
             return false;
-        var seed = (_request.StartTs + Context.RegionId).GetHashCode();
-        var now = DateTimeOffset.FromUnixTimeMilliseconds(clock.UnixMilliseconds);
-        _handler = CoprocessorHandler.Create(_request.Tp, _request.Data, seed, now, _nonce);
+        _startedAt = DateTimeOffset.FromUnixTimeMilliseconds(clock.UnixMilliseconds);
+        _handler = CreateHandler();
+        _handlerBytes = _handler.MemoryBytes;
         if (_handler.IsDescending)
             _ranges.Reverse();
         return true;
+    }
+
+    private CoprocessorHandler CreateHandler()
+    {
+        // Each region and bucket draws its own samples.
+        var seed = _request.StartTs.GetHashCode() ^ (_bounds?.Start.GetHashCode() ?? 0);
+        return CoprocessorHandler.Create(_request.Tp, _request.Data, seed, _startedAt, _nonce);
     }
 
     private Outcome RunSlice(IDataSnapshot snapshot, Region region, Func<bool> isTimeUp)
@@ -184,7 +203,7 @@ internal sealed class CoprocessorRead : SnapshotRead
                 return Outcome.SliceIsOver;
         }
 
-        while (_handler!.Drain())
+        while (!_buckets.IsDividing && _handler!.Drain())
         {
             if (!TryReserve(_handler.MemoryBytes))
                 return Outcome.Failed;
@@ -274,8 +293,19 @@ internal sealed class CoprocessorRead : SnapshotRead
             return Outcome.ScanIsOver;
         }
 
+        var tableKey = key[_keyspaceBytes..];
+        if (_request.PagingSize == 0 && _buckets.Advance(tableKey.Span, _handlerBytes))
+        {
+            if (_buckets.IsFull)
+                return Outcome.ScanIsOver;
+            _handler = CreateHandler();
+            _handlerBytes = _handler.MemoryBytes;
+        }
+
         if (row.Error is { } error)
         {
+            if (_buckets.IsDividing)
+                return Outcome.Continue;
             // TiDB recognizes a conflict by these two words, and retries the statement with a new timestamp.
             _response.Locked = error.Locked;
             _response.OtherError = error.Locked is null ? $"write conflict: {error.Retryable}" : "";
@@ -283,7 +313,7 @@ internal sealed class CoprocessorRead : SnapshotRead
         }
 
         _scanned.ProcessedVersions++;
-        var wantsMore = _handler!.Add(key[_keyspaceBytes..], row.Value!.Memory);
+        var wantsMore = _handler!.Add(tableKey, row.Value!.Memory);
         if (!TryReserve(_handler.MemoryBytes))
             return Outcome.Failed;
         if (wantsMore)
@@ -301,6 +331,7 @@ internal sealed class CoprocessorRead : SnapshotRead
 
     private bool TryReserve(long totalBytes)
     {
+        _handlerBytes = totalBytes;
         var more = totalBytes - _reservedBytes;
         if (more < ReservationBytes)
             return true;

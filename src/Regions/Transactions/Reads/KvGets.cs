@@ -67,21 +67,27 @@ internal sealed class KvBatchGet(BatchGetRequest request, TimeSpan deadline, Req
         using var reader = new MvccReader(snapshot);
         for (var i = 0; i < _keys.Length; i++)
         {
-            var row = reader.Read(_keys[i].Span, View);
-            if (row is { Error: null, Value: null })
-                continue;
-            var pair = row.Error is not null
-                ? new KvPair { Key = request.Keys[i], Error = row.Error }
-                : new KvPair
-                {
-                    Key = request.Keys[i],
-                    Value = row.Value,
-                    CommitTs = request.NeedCommitTs ? row.CommitTs : 0,
-                };
-            if (!Scope.TryReserveRow(pairs.Add(pair)))
+            var key = request.Keys[i];
+            var pair = pairs.SkipsReads
+                ? BatchGetCollector.Omitted(key)
+                : PairOf(key, reader.Read(_keys[i].Span, View));
+            if (pair is not null && !Scope.TryReserveRow(pairs.Add(pair)))
                 break;
         }
 
         Scope.Respond(response);
     }
+
+    private KvPair? PairOf(ByteString key, MvccGetResult row) =>
+        row switch
+        {
+            { Error: { } error } => new KvPair { Key = key, Error = error },
+            { Value: { } value } => new KvPair
+            {
+                Key = key,
+                Value = value,
+                CommitTs = request.NeedCommitTs ? row.CommitTs : 0,
+            },
+            _ => null,
+        };
 }
