@@ -40,9 +40,11 @@ internal sealed class StaleLockResolver(IRegionCaller regions, APIVersion mode) 
         var resolved = 0;
         ScanLockResponse? failed = null;
         var start = ByteString.Empty;
+        // The user key at which the region's next page begins; empty for its first page.
+        var from = ByteString.Empty;
         while (true)
         {
-            if (lockless.TryGetValue(start, out var end))
+            if (from.IsEmpty && lockless.TryGetValue(start, out var end))
             {
                 start = end;
                 if (start.IsEmpty)
@@ -56,6 +58,7 @@ internal sealed class StaleLockResolver(IRegionCaller regions, APIVersion mode) 
                 region = asked;
                 return new ScanLockRequest
                 {
+                    StartKey = from,
                     MaxVersion = safePoint - 1,
                     Limit = LocksPerPage,
                     AllKeyspaces = true,
@@ -63,8 +66,7 @@ internal sealed class StaleLockResolver(IRegionCaller regions, APIVersion mode) 
             });
             if (page.Error is { } error)
                 throw new RegionCallException($"the locks of region {region.Id} cannot be read: {error}");
-            // Then read the region again: if it was split meanwhile, continuing after its old end would skip the part
-            // that was split off.
+            // Then read the page again, to see that its locks are gone.
             try
             {
                 await ResolveAsync(page.Locks, now: ulong.MaxValue);
@@ -81,9 +83,8 @@ internal sealed class StaleLockResolver(IRegionCaller regions, APIVersion mode) 
             }
 
             resolved += page.Locks.Count;
-            if (page.Locks.Count > 0)
-                continue;
-            start = region.EndKey;
+            from = page.Locks.Count > 0 ? page.Locks[0].Key : ByteString.Empty;
+            start = from.IsEmpty ? region.EndKey : RegionKeys.FromTxnKey(from);
             if (start.IsEmpty)
                 return resolved;
         }

@@ -13,7 +13,11 @@ namespace TiKvActors.Cluster.Access;
 /// </summary>
 internal sealed class StoreAuthorizer(IStoreAuthorizerHost store)
 {
+    /// <summary>A range deletion slows all reads of the store until it is flushed, however small its range is.</summary>
+    private const int MaxRangeDeletionsPerSecond = 100;
+
     private readonly ConcurrentDictionary<uint, TokenBucket> _buckets = new();
+    private readonly ConcurrentDictionary<uint, TokenBucket> _rangeDeletions = new();
     private readonly ReadOnlyLockResolver _readerLocks = new(store);
 
     /// <summary>The bytes of the keyspaces that have a limit, by id, as PD has last reported them.</summary>
@@ -82,8 +86,25 @@ internal sealed class StoreAuthorizer(IStoreAuthorizerHost store)
             return refusal;
         if (!rules.Allow(caller, permission with { AccessLevel = AccessLevel.Write }))
             return _readerLocks.Confine(request, permission.Keyspace, now);
-        return request is ResolveLockRequest resolve ? CheckOutcomes(resolve) : default;
+        return request switch
+        {
+            ResolveLockRequest resolve => CheckOutcomes(resolve),
+            RawDeleteRangeRequest when !rules.Allow(caller, AccessLevel.Admin) => CheckDeletionRate(
+                request,
+                permission.Keyspace,
+                now
+            ),
+            _ => default,
+        };
     }
+
+    private AccessDecision CheckDeletionRate(IRegionRequest request, uint keyspace, TimeSpan now) =>
+        _rangeDeletions.GetOrAdd(keyspace, _ => TokenBucket.PerSecond()).TryTake(MaxRangeDeletionsPerSecond, now)
+            ? default
+            : AccessDecision.Busy(
+                request,
+                $"users may delete {MaxRangeDeletionsPerSecond} ranges per second in a keyspace"
+            );
 
     /// <summary>
     /// Refuses commits in the far future, until which a log backup would have to keep its files. Regions accept them,
@@ -92,7 +113,7 @@ internal sealed class StoreAuthorizer(IStoreAuthorizerHost store)
     private AccessDecision CheckOutcomes(ResolveLockRequest request)
     {
         var latest = request.TxnInfos.Select(info => info.Status).Append(request.CommitVersion).Max();
-        return RequestFactory.CheckTimestamp(latest, store.PdTime) is { } refusal
+        return RequestFactory.CheckTimestamp(Math.Min(latest, long.MaxValue), store.PdTime) is { } refusal
             ? new AccessDecision(new ResolveLockResponse().WithError(refusal))
             : default;
     }

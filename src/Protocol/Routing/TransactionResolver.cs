@@ -181,8 +181,8 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
         // Pessimistic locks do not tell the size of their transaction.
         var isWhole =
             !status.IsForStaleLock && (isPessimistic ? resolveLater is not null : first.TxnSize >= LargeTransaction);
-        // Older releases accepted async commits that can only commit at 2^64-1. No snapshot would ever see them.
-        var commitTs = status.CommitTs == ulong.MaxValue ? 0 : status.CommitTs;
+        // Only a faulty client's transaction has no valid commit timestamp. Its locks must not stay forever.
+        var commitTs = status.CommitTs > first.LockVersion && status.CommitTs != ulong.MaxValue ? status.CommitTs : 0;
         return requests.SendAllAsync(locks.Select(l => l.Key), share => isPessimistic
                 ? new PessimisticRollbackRequest
                 {

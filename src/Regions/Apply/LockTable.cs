@@ -30,8 +30,10 @@ internal sealed class LockTable(long maxBytes = 16 << 20)
     private bool _hasOverflowed;
     private ulong _oldestOmitted = ulong.MaxValue;
 
-    /// <summary>Half of the locks that were loaded, minus the deletions since. So loads take linear time in total.</summary>
-    private long _deletionsUntilReload;
+    // The locks that were loaded, those of them that will commit something, and the deletions since.
+    private long _loaded;
+    private long _loadedCommitting;
+    private long _deletions;
 
     /// <summary>
     /// True if the lock column family holds a row that is not a lock. That happens in API mode v1, where raw keys may
@@ -42,8 +44,12 @@ internal sealed class LockTable(long maxBytes = 16 << 20)
     /// <summary>The number of locks; null if the table is incomplete.</summary>
     public int? Count => HasForeignRows || _hasOverflowed ? null : _startTs.Count;
 
-    /// <summary>Whether the table should be loaded again, because the locks that didn't fit may be gone.</summary>
-    public bool IsOutdated => _hasOverflowed && _deletionsUntilReload < 0;
+    /// <summary>
+    /// Whether the table should be loaded again, because the locks that didn't fit may be gone. Waiting for half of the
+    /// deletions that this takes keeps loads rare.
+    /// </summary>
+    public bool IsOutdated =>
+        _hasOverflowed && 2 * _deletions > (_oldestOmitted == ulong.MaxValue ? _loaded : _loadedCommitting);
 
     /// <summary>
     /// A lower bound of the start timestamps of the transactions that will commit something; 2^64-1 if there are none.
@@ -64,35 +70,37 @@ internal sealed class LockTable(long maxBytes = 16 << 20)
     /// <summary>Adds the rows of a cursor over the region's locks to an empty table.</summary>
     public void Load(IRangeCursor locks)
     {
-        var count = 0L;
         for (locks.SeekToFirst(); locks.Valid; locks.Next())
         {
-            Put(ByteString.CopyFrom(locks.Key), locks.Value);
-            count++;
+            var commits = Put(ByteString.CopyFrom(locks.Key), locks.Value);
+            _loaded++;
+            _loadedCommitting += commits ? 1 : 0;
         }
-
-        _deletionsUntilReload = count / 2;
     }
 
-    public void Put(ByteString key, ReadOnlySpan<byte> stored)
+    /// <returns>Whether the lock will commit something.</returns>
+    public bool Put(ByteString key, ReadOnlySpan<byte> stored)
     {
         if (HasForeignRows)
-            return;
+            return false;
         Remove(key);
         try
         {
             var record = LockRecord.Decode(key.Span, stored);
-            Add(key, record.Kind is LockKind.Put or LockKind.Delete ? record.StartTs : 0);
+            var commits = record.Kind is LockKind.Put or LockKind.Delete;
+            Add(key, commits ? record.StartTs : 0);
+            return commits;
         }
         catch (CorruptionException)
         {
             HasForeignRows = true;
+            return false;
         }
     }
 
     public void Delete(ByteString key)
     {
-        _deletionsUntilReload--;
+        _deletions++;
         Remove(key);
     }
 
@@ -104,7 +112,7 @@ internal sealed class LockTable(long maxBytes = 16 << 20)
 
     private void DeleteAll(Func<ByteString, bool> isGone)
     {
-        _deletionsUntilReload = -1;
+        _deletions = _loaded + 1;
         foreach (var key in _startTs.Keys.Where(isGone).ToList())
             Remove(key);
     }

@@ -145,12 +145,11 @@ internal sealed class GcSchedule(
             var stats = MvccStatsUpdates.Of(state);
             var garbage = stats.GarbageAt(safePoint);
             var isCheap = rows <= FewRows || rows <= garbage * GarbageRatio;
-            if (
-                garbage == 0
-                || !(isCheap || isDiskFull || IsOverdue(stats, safePoint) || MayBeLarge(leadership.RegionId, garbage))
-            )
+            var isDue = isCheap || isDiskFull || IsOverdue(stats, safePoint);
+            if (garbage == 0 || !(isDue || MayBeLarge(leadership.RegionId, garbage)))
                 continue;
-            backlog += Math.Min(garbage, rows);
+            // Garbage that only may be large is no reason to throttle writers.
+            backlog += isDue ? Math.Min(garbage, rows) : 0;
             if (!_walks.ContainsKey(leadership.RegionId))
                 _due.Enqueue(leadership.RegionId, stats.OldestTs);
         }

@@ -52,7 +52,7 @@ internal sealed partial class DataEngine : IDataEngine
             .Database(settings)
             .SetWalRecoveryMode(Recovery.PointInTime)
             .TrackAndVerifyWals();
-        var familyOptions = EngineOptions.Family(settings, cache).FilterWriteBuffers();
+        var familyOptions = EngineOptions.Family(settings, cache).FilterWriteBuffers().LimitRangeDeletions();
         _damage = new CorruptionMarker(path);
         familyOptions.SetDisableAutoCompactions(_damage.ExistedAtOpen ? 1 : 0);
         var expiry = new ExpiryFilter();

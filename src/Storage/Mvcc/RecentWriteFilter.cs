@@ -1,4 +1,5 @@
 using TiKvActors.Protocol.Keys;
+using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Storage.Mvcc;
 
@@ -44,7 +45,22 @@ internal sealed class WriteTimestampCache(int slots)
 /// </param>
 internal sealed class RecentWriteFilter(WriteTimestampCache proposed, ulong highestTs)
 {
+    private ulong _highestStoredTs;
+    private volatile bool _knowsStored;
+
+    /// <summary>
+    /// Raises the limit to the region's newest record, at the first call. A faulty client may have committed far ahead
+    /// of PD. If it could commit the same transaction again, GC would delete the value that both records share.
+    /// </summary>
+    public void IncludeStored(IDataSnapshot snapshot, ulong regionId)
+    {
+        if (_knowsStored)
+            return;
+        _highestStoredTs = snapshot.ReadApplyState(regionId)?.MvccStats?.NewestTs ?? 0;
+        _knowsStored = true;
+    }
+
     /// <summary>Returns true if the key certainly has no write record at or above the timestamp.</summary>
     public bool HasNoneSince(ReadOnlySpan<byte> key, ulong timestamp) =>
-        highestTs < timestamp && proposed.NewestOf(key) < timestamp;
+        highestTs < timestamp && _highestStoredTs < timestamp && proposed.NewestOf(key) < timestamp;
 }

@@ -46,7 +46,8 @@ internal static class VersionSeeker
             var hint = put.LastChange;
             if (hint is { IsKnown: true, Exists: false })
                 return false;
-            if (hint.Versions > MaxSteps)
+            // A faulty client can commit a record below its own hint.
+            if (hint.Versions > MaxSteps && hint.CommitTs < MvccKeys.TimestampOf(writes.Key))
                 writes.Seek(MvccKeys.Versioned(key, hint.CommitTs));
             else
                 writes.Next();

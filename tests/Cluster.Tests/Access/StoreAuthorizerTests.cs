@@ -111,6 +111,14 @@ public sealed class StoreAuthorizerTests : IStoreAuthorizerHost
     }
 
     [Fact]
+    public void Range_deletions_of_a_writer_are_rate_limited()
+    {
+        var request = new RawDeleteRangeRequest { StartKey = Key('r', 1), EndKey = Key('r', 2) };
+        var responses = Enumerable.Range(0, 101).Select(_ => Check("writer", request).Response).ToList();
+        Assert.NotNull(Assert.Single(responses, response => response is not null)!.RegionError.ServerIsBusy);
+    }
+
+    [Fact]
     public void Writer_cannot_commit_in_the_far_future_by_resolving_a_lock()
     {
         var request = new ResolveLockRequest
@@ -121,6 +129,7 @@ public sealed class StoreAuthorizerTests : IStoreAuthorizerHost
         };
         Assert.Null(Check("writer", request).Response);
         request.CommitVersion = long.MaxValue;
+        request.TxnInfos.Add(new TxnInfo { Status = ulong.MaxValue });
         Assert.Contains("ahead of PD's clock", $"{Check("writer", request).Response}", StringComparison.Ordinal);
     }
 

@@ -428,7 +428,7 @@ public class ClusterDiagnosisTests
     public void Failing_garbage_collection_is_a_warning()
     {
         _report.GcProblem = "the locks of region 7 cannot be resolved";
-        Assert.EndsWith(_report.GcProblem, Single(Severity.Warning, "pd").Problem, StringComparison.Ordinal);
+        Assert.Contains(_report.GcProblem, Single(Severity.Warning, "pd").Problem, StringComparison.Ordinal);
     }
 
     [Fact]

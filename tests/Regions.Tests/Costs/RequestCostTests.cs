@@ -9,6 +9,7 @@ using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Regions.Tests.Peers;
 using TiKvActors.Regions.Transactions;
+using TiKvActors.Storage;
 
 namespace TiKvActors.Regions.Tests.Costs;
 
@@ -20,7 +21,6 @@ public sealed class RequestCostTests : IDisposable
 {
     private const int Small = 32;
     private const int Large = 8192;
-    private const ulong IssuedTs = 5;
 
     private static readonly Dictionary<string, MessageDescriptor> _types = RequestFactory
         .Served.Select(type => ((IMessage)Activator.CreateInstance(type)!).Descriptor)
@@ -126,6 +126,21 @@ public sealed class RequestCostTests : IDisposable
         }
     }
 
+    [Fact]
+    public async Task Range_deletions_are_flushed_before_they_make_all_reads_slow()
+    {
+        var engine = _store.Engines.Data;
+        var before = engine.Files.TableBytes;
+        for (var i = 0; i < 300; i++)
+        {
+            using var batch = engine.NewBatch();
+            batch.DeleteRange(ColumnFamily.Default, TestStore.Bytes($"a{i:D3}"), TestStore.Bytes($"b{i:D3}"));
+            engine.Write(batch);
+        }
+
+        await Eventually.TrueAsync(() => engine.Files.TableBytes > before, "the write buffer is flushed");
+    }
+
     private static bool IsRaw(string type) => type.StartsWith("kvrpcpb.Raw", StringComparison.Ordinal);
 
     /// <summary>Executes a request whose deadline passes right after it has begun.</summary>
@@ -195,68 +210,7 @@ public sealed class RequestCostTests : IDisposable
             {
                 Mutations = { keys.Select(key => new Mutation { Key = key }) },
                 PrimaryLock = keys[0],
-                StartVersion = state == State.OwnPrewrittenLocks ? RequestGenerator.StartTs : IssuedTs,
+                StartVersion = state == State.OwnPrewrittenLocks ? RequestGenerator.StartTs : OneRegion.IssuedTs,
                 TryOnePc = state is State.Values or State.CommitInProgress,
             };
-
-    /// <summary>A region with one replica, and the outcome of its last request.</summary>
-    private sealed class OneRegion : IResponder
-    {
-        private readonly RequestFactory _factory;
-
-        public OneRegion(RequestGenerator generator, TestStore store, MonotonicClock clock)
-        {
-            Generator = generator;
-            _factory = new RequestFactory(clock, new PdTime(clock), new Random(1));
-            Cluster = new PeerCluster(
-                1,
-                range: new KeyRange { StartKey = generator.Start, EndKey = RegionKeys.FromTxnKey(generator.End) }
-            );
-            Leader = Cluster.Elect();
-            Leader.Real = (store.Engines.Data, clock);
-            using var batch = store.Engines.Data.NewBatch();
-            batch.PutRegionState(new() { Region = Leader.Peer.Region });
-            store.Engines.Data.Write(batch);
-            IssueTimestamp();
-        }
-
-        public RequestGenerator Generator { get; }
-
-        public PeerCluster Cluster { get; }
-
-        public PeerCluster.Replica Leader { get; }
-
-        public string? Refusal { get; private set; }
-
-        public IRegionResponse? Response { get; private set; }
-
-        public void Respond(IMessage response) => Response = (IRegionResponse)response;
-
-        public RegionRequest? Create(IRegionRequest message, TimeSpan deadline)
-        {
-            message.Context ??= new Context();
-            message.Context.MergeFrom(Leader.Context());
-            var scope = new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEventListener.None);
-            (var request, Refusal) = _factory.Create(
-                message,
-                deadline,
-                message is RawGetKeyTTLRequest ? scope with { Mode = APIVersion.V1Ttl } : scope
-            );
-            Response = null;
-            return request;
-        }
-
-        public void Submit(IRegionRequest message)
-        {
-            if (Create(message, TimeSpan.MaxValue) is { } request)
-                Cluster.Submit(Leader, request);
-            IssueTimestamp();
-        }
-
-        private void IssueTimestamp()
-        {
-            Leader.Peer.Requests.Scheduler.TimestampIssued(Leader.Peer.Raft.Term, IssuedTs, Cluster.Now);
-            Cluster.Run();
-        }
-    }
 }

@@ -30,13 +30,17 @@ public sealed class LockTableTests
         }
 
         Assert.Null(table.Count);
+        table = Load();
+        foreach (var row in rows.Lock.All.ToArray().Where(row => row.Value[0] == (byte)LockKind.Put))
+            Delete(row.Key);
+        Assert.Equal(ulong.MaxValue, table.Oldest);
         foreach (var row in rows.Lock.All)
             Delete(row.Key);
         Assert.Equal((0, ulong.MaxValue), (table.Count, table.Oldest));
 
         void Put(ByteString key)
         {
-            var kind = random.Next(2) == 0 ? LockKind.Put : LockKind.Pessimistic;
+            var kind = random.Next(4) == 0 ? LockKind.Put : LockKind.Pessimistic;
             var stored = new LockRecord
             {
                 Kind = kind,

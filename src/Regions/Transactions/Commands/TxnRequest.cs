@@ -50,6 +50,7 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 
     public override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
+        RecentWriteFilter?.IncludeStored(snapshot, region.Id);
         using var reader = new MvccReader(snapshot, InMemoryPessimisticLocks)
         {
             Bounds = Keys.Count > 0 ? (Keys[0], Keys[^1]) : null,

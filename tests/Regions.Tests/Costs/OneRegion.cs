@@ -1,0 +1,77 @@
+using Google.Protobuf;
+using Google.Protobuf.Reflection;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Scheduler;
+using TiKvActors.Regions.Stores;
+using TiKvActors.Regions.Tests.Peers;
+using TiKvActors.Regions.Transactions;
+
+namespace TiKvActors.Regions.Tests.Costs;
+
+/// <summary>A region with one replica, and the outcome of its last request.</summary>
+internal sealed class OneRegion : IResponder
+{
+    /// <summary>The latest timestamp of PD.</summary>
+    public const ulong IssuedTs = 5;
+
+    private readonly RequestFactory _factory;
+
+    public OneRegion(RequestGenerator generator, TestStore store, MonotonicClock clock)
+    {
+        Generator = generator;
+        _factory = new RequestFactory(clock, new PdTime(clock), new Random(1));
+        Cluster = new PeerCluster(
+            1,
+            range: new KeyRange { StartKey = generator.Start, EndKey = RegionKeys.FromTxnKey(generator.End) }
+        );
+        Leader = Cluster.Elect();
+        Leader.Real = (store.Engines.Data, clock);
+        using var batch = store.Engines.Data.NewBatch();
+        batch.PutRegionState(new() { Region = Leader.Peer.Region });
+        store.Engines.Data.Write(batch);
+        IssueTimestamp();
+    }
+
+    public RequestGenerator Generator { get; }
+
+    public PeerCluster Cluster { get; }
+
+    public PeerCluster.Replica Leader { get; }
+
+    public string? Refusal { get; private set; }
+
+    public IRegionResponse? Response { get; private set; }
+
+    public void Respond(IMessage response) => Response = (IRegionResponse)response;
+
+    public RegionRequest? Create(IRegionRequest message, TimeSpan deadline)
+    {
+        message.Context ??= new Context();
+        message.Context.MergeFrom(Leader.Context());
+        var scope = new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEventListener.None);
+        (var request, Refusal) = _factory.Create(
+            message,
+            deadline,
+            message is RawGetKeyTTLRequest ? scope with { Mode = APIVersion.V1Ttl } : scope
+        );
+        Response = null;
+        return request;
+    }
+
+    public void Submit(IRegionRequest message)
+    {
+        if (Create(message, TimeSpan.MaxValue) is { } request)
+            Cluster.Submit(Leader, request);
+        IssueTimestamp();
+    }
+
+    private void IssueTimestamp()
+    {
+        Leader.Peer.Requests.Scheduler.TimestampIssued(Leader.Peer.Raft.Term, IssuedTs, Cluster.Now);
+        Cluster.Run();
+    }
+}
