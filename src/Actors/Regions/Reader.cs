@@ -13,7 +13,8 @@ namespace TiKvActors.Actors.Regions;
 /// linearizable. There are two pools of readers on two dispatchers, so a get never waits behind a scan.
 /// </summary>
 /// <param name="queue">Senders must add all reads and decisions to it before they send them here.</param>
-internal sealed class Reader(MonotonicClock clock, QueueLength queue) : UntypedActor
+/// <param name="index">The reader's index in its pool.</param>
+internal sealed class Reader(MonotonicClock clock, QueueLength queue, ReaderPool pool, int index) : UntypedActor
 {
     /// <param name="Snapshot">Released once for this message.</param>
     /// <param name="Tasks">Several gets, or one scan.</param>
@@ -37,17 +38,19 @@ internal sealed class Reader(MonotonicClock clock, QueueLength queue) : UntypedA
 
                 if (read.Tasks is [{ Request.HasNextSlice: true }])
                 {
-                    Self.Tell(read);
+                    pool.Finish(index, unfinished: read);
                     break;
                 }
 
                 read.Snapshot.Release();
                 queue.Leave(read.Tasks.Count);
+                pool.Finish(index);
                 break;
             case Decide decide:
                 decide.Peer.Tell(ReadExecutor.Execute(decide.Tasks, decide.Snapshot.Data, clock, _events));
                 decide.Snapshot.Release();
                 queue.Leave(decide.Tasks.Count);
+                pool.Finish(index);
                 break;
             default:
                 Unhandled(message);

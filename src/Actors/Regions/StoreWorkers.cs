@@ -11,6 +11,7 @@ using TiKvActors.Regions.Snapshots;
 using TiKvActors.Regions.Space;
 using TiKvActors.Regions.Splits;
 using TiKvActors.Regions.Stores;
+using TiKvActors.Regions.Transactions.Reads;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Stores;
 using Region = TiKvActors.Protocol.Metapb.Region;
@@ -31,8 +32,8 @@ internal sealed class StoreWorkers : IDisposable
     private readonly OpenSnapshots _snapshots;
     private readonly ReplicaHasher _hashes;
     private readonly InlineReads _inlineReads;
-    private readonly IActorRef[] _pointReaders;
-    private readonly IActorRef[] _scanReaders;
+    private readonly ReaderPool _pointReaders;
+    private readonly ReaderPool _scanReaders;
     private readonly IActorRef _slowWorker;
     private readonly IActorRef _measurer;
     private readonly WorkersByRegion<ApplierInbox> _appliers;
@@ -42,10 +43,6 @@ internal sealed class StoreWorkers : IDisposable
 
     /// <summary>Syncs the data engine. It runs nothing else, so syncs never wait for other jobs.</summary>
     private readonly IActorRef _syncer;
-
-    // Two counters: with a common one, alternating gets and scans would always reach the same readers.
-    private uint _nextPoint;
-    private uint _nextScan;
 
     public StoreWorkers(
         OwnerActorContext host,
@@ -74,17 +71,12 @@ internal sealed class StoreWorkers : IDisposable
         var hasher = host.ActorOf(BlockingIoWorker.Props(), "hasher");
         _appliers = new([.. Enumerable.Range(1, settings.Store.Appliers).Select(StartApplier)]);
 
-        var reader = Props.Create(() => new Reader(store.Clock, queues.Reading));
-        _pointReaders = Pool(
+        _pointReaders = StartReaders(
             "point-reader",
             settings.Store.PointReaders,
-            reader.WithDispatcher("tikv.internal.dispatchers.point-read")
+            "tikv.internal.dispatchers.point-read"
         );
-        _scanReaders = Pool(
-            "scan-reader",
-            settings.Store.ScanReaders,
-            reader.WithDispatcher("tikv.internal.dispatchers.scan-read")
-        );
+        _scanReaders = StartReaders("scan-reader", settings.Store.ScanReaders, "tikv.internal.dispatchers.scan-read");
         _inlineReads = new InlineReads(() => _engine.NewSnapshot(onlyMemory: true), store.Clock);
 
         var source = Props.Create(() =>
@@ -96,6 +88,17 @@ internal sealed class StoreWorkers : IDisposable
 
         IActorRef[] Pool(string name, int count, Props props) =>
             [.. Enumerable.Range(1, count).Select(i => host.ActorOf(props, $"{name}-{i}"))];
+
+        ReaderPool StartReaders(string name, int count, string dispatcher)
+        {
+            return new ReaderPool(count, StartReader, host.System.DeadLetters);
+
+            IActorRef StartReader(ReaderPool pool, int index)
+            {
+                var props = Props.Create(() => new Reader(store.Clock, queues.Reading, pool, index));
+                return host.ActorOf(props.WithDispatcher(dispatcher), $"{name}-{index + 1}");
+            }
+        }
 
         ApplierInbox StartApplier(int number) =>
             new(inbox =>
@@ -162,21 +165,25 @@ internal sealed class StoreWorkers : IDisposable
         var users = scans + (points.Count > 0 ? 1 : 0) + (lookups.Count > 0 ? 1 : 0);
         var snapshot = new SharedSnapshot(_engine.NewSnapshot(), users, _snapshots);
         if (points.Count > 0)
-            NextPointReader().Tell(new Reader.Read(snapshot, points, peer));
+            _pointReaders.Submit(new Reader.Read(snapshot, points, peer), points[0].Region);
         if (lookups.Count > 0)
-            NextPointReader().Tell(new Reader.Decide(snapshot, lookups, peer));
+            _pointReaders.Submit(new Reader.Decide(snapshot, lookups, peer), lookups[0].Region);
         if (scans == 0)
             return;
         foreach (var task in reads)
         {
             if (task.Request.IsScan)
-                NextScanReader().Tell(new Reader.Read(snapshot, [task], peer));
+                _scanReaders.Submit(
+                    new Reader.Read(snapshot, [task], peer),
+                    task.Region,
+                    isPlan: task.Request is CoprocessorRead
+                );
         }
 
         foreach (var task in decisions)
         {
             if (task.Request.IsScan)
-                NextScanReader().Tell(new Reader.Decide(snapshot, [task], peer));
+                _scanReaders.Submit(new Reader.Decide(snapshot, [task], peer), task.Region);
         }
     }
 
@@ -220,11 +227,10 @@ internal sealed class StoreWorkers : IDisposable
 
     public void ReadLog(ulong regionId, BlockingIoWorker.Run job) => _logReaders.Of(regionId).Tell(job);
 
-    public void Dispose() => _hashes.Dispose();
-
-    private IActorRef NextPointReader() =>
-        _pointReaders[Interlocked.Increment(ref _nextPoint) % (uint)_pointReaders.Length];
-
-    private IActorRef NextScanReader() =>
-        _scanReaders[Interlocked.Increment(ref _nextScan) % (uint)_scanReaders.Length];
+    public void Dispose()
+    {
+        _pointReaders.Dispose();
+        _scanReaders.Dispose();
+        _hashes.Dispose();
+    }
 }

@@ -38,6 +38,9 @@ internal static class KeyspaceKeys
             ? new KeyspaceId((uint)(high << 8 | low))
             : null;
 
+    /// <summary>Returns the keyspace of a region key; null if it has no such prefix.</summary>
+    public static KeyspaceId? IdOfRegionKey(ReadOnlySpan<byte> regionKey) => IdOf(Memcomparable.FirstBytes(regionKey));
+
     /// <summary>Returns the exclusive end of the keys that have the same keyspace and kind as a request key.</summary>
     public static byte[] EndOf(ReadOnlySpan<byte> requestKey)
     {
