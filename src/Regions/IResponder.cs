@@ -5,6 +5,9 @@ namespace TiKvActors.Regions;
 /// <summary>Sends the response to one request. <see cref="Respond"/> is called only once, on any thread.</summary>
 internal interface IResponder
 {
+    /// <summary>True if the call has ended, so that no response can reach the caller.</summary>
+    bool IsCanceled => false;
+
     void Respond(IMessage response);
 
     /// <summary>

@@ -104,6 +104,9 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// </summary>
     public bool HasNextSlice { get; set; }
 
+    /// <inheritdoc cref="IResponder.IsCanceled"/>
+    public virtual bool IsCanceled => false;
+
     /// <summary>The timestamp at which transactional rows are read; 0 = none, 2^64-1 = the latest.</summary>
     public virtual ulong ReadTs => 0;
 

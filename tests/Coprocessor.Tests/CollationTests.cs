@@ -174,7 +174,7 @@ public sealed class CollationTests
         byte[] key = [.. new byte[19], 2, (byte)(2 * sortKey.Length), .. sortKey];
         byte[] value = [0, 125, 1, RowV2.Marker, 0, 1, 0, 0, 0, 1, (byte)restored.Length, 0, .. restored];
 
-        var row = new IndexDecoder([TextColumn(id)]).Decode(key, value);
+        var row = new IndexDecoder([TextColumn(id)], new EvalContext(new())).Decode(key, value);
 
         Assert.Equal(text, Assert.Single(row).ToString());
     }

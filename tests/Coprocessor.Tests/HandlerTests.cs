@@ -56,7 +56,9 @@ public sealed class HandlerTests
     public void Float_that_has_overflowed_is_printed_as_in_TiDB() =>
         Assert.Equal(
             ["+Inf", "-Inf"],
-            new[] { 1e300, -1e300 }.Select(real => Casts.ToText(real, new(ColumnType.Float)).ToString())
+            new[] { 1e300, -1e300 }.Select(real =>
+                Casts.ToText(real, new(ColumnType.Float), new EvalContext(new())).ToString()
+            )
         );
 
     [Fact]

@@ -80,15 +80,15 @@ public sealed class HostilePatternTests
         var large = Repeat("a{1000}", 20);
 
         Assert.Equal(0, like([large]).Bits);
-        Assert.True(context.IsRowCostly);
-        Assert.InRange(context.KeptBytes, 1 << 20, 4 << 20);
+        Assert.True(context.Budget.IsRowCostly);
+        Assert.InRange(context.Budget.KeptBytes, 1 << 20, 4 << 20);
 
-        context.BeginRow();
+        context.Budget.BeginRow(0);
         Assert.Equal(0, like([large]).Bits);
-        Assert.False(context.IsRowCostly);
+        Assert.False(context.Budget.IsRowCostly);
 
         Assert.Equal(1, like(["b"]).Bits);
-        Assert.InRange(context.KeptBytes, 1, 1000);
+        Assert.InRange(context.Budget.KeptBytes, 1, 1000);
     }
 
     private static string Repeat(string part, int count) => string.Concat(Enumerable.Repeat(part, count));

@@ -103,10 +103,11 @@ public sealed class JsonBuilderTests
         Assert.Equal("error 8129", Outcome(JsonObjectSig, "." + new string('k', ushort.MaxValue + 1), "1"));
 
     [Fact]
-    public void Many_changes_of_a_large_document_are_refused()
+    public void Large_document_takes_a_hundred_changes_but_not_a_thousand()
     {
-        var changes = Enumerable.Repeat<string[]>(["$[1]", "2"], 100).SelectMany(change => change);
+        var changes = Enumerable.Repeat<string[]>(["$[1]", "2"], 1000).SelectMany(change => change);
         string[] arguments = [$"['{new string('a', 1 << 20)}', 1]", .. changes];
+        Assert.EndsWith("2]", Outcome(JsonSetSig, arguments[..201]));
         Assert.Throws<UnsupportedRequestException>(() => Outcome(JsonSetSig, arguments));
     }
 

@@ -172,7 +172,7 @@ public sealed class MySqlResultTests
     {
         try
         {
-            var value = Casts.ToText(Evaluate(function, result, arguments), result);
+            var value = Casts.ToText(Evaluate(function, result, arguments), result, _context);
             return $"{value}{string.Concat(_context.Warnings.Select(warning => $", warning {warning.Code}"))}";
         }
         catch (SqlException e)

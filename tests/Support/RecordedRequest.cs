@@ -66,11 +66,19 @@ internal sealed record RecordedRequest(string Sql, byte[] Plan, byte[][] Pairs, 
     {
         try
         {
-            var handler = CoprocessorHandler.Create(type, ByteString.CopyFrom(Plan), seed: 1, now, nonce: 1);
-            _ = (handler.IsDescending ? Enumerable.Reverse(Pairs) : Pairs)
-                .Select(pair => KvPair.Parser.ParseFrom(pair))
-                .All(pair => handler.Add(pair.Key.Memory, pair.Value.Memory));
-            while (handler.Drain()) { }
+            var budget = new RowBudget();
+            var handler = CoprocessorHandler.Create(type, ByteString.CopyFrom(Plan), seed: 1, now, nonce: 1, budget);
+            foreach (var bytes in handler.IsDescending ? Enumerable.Reverse(Pairs) : Pairs)
+            {
+                var pair = KvPair.Parser.ParseFrom(bytes);
+                budget.BeginRow(pair.Value.Length);
+                if (!handler.Add(pair.Key.Memory, pair.Value.Memory))
+                    break;
+                handler.ForgetRow();
+            }
+
+            do budget.BeginRow(handler.MemoryBytes);
+            while (handler.Drain());
 
             return handler.Finish(TimeSpan.Zero);
         }

@@ -19,8 +19,8 @@ internal static class TidbDeviations
         var context = new EvalContext(plan) { StartedAt = RecordedRequest.Now };
         var scan = plan.Executors[0];
         RowDecoder decoder = scan.TblScan is { } table
-            ? new TableDecoder(table.Columns, table.PrimaryColumnIds)
-            : new IndexDecoder(scan.IdxScan.Columns);
+            ? new TableDecoder(table.Columns, table.PrimaryColumnIds, context)
+            : new IndexDecoder(scan.IdxScan.Columns, context);
         return request
             .Pairs.Select(pair => KvPair.Parser.ParseFrom(pair))
             .Any(pair => AffectRow(plan, decoder.Decode(pair.Key.Memory, pair.Value.Memory), context));
@@ -61,7 +61,7 @@ internal static class TidbDeviations
         {
             try
             {
-                context.BeginRow();
+                context.Budget.BeginRow(0);
                 return Expression.Compile(expr, row.Length, context).Evaluate(row);
             }
             catch (SqlException)

@@ -10,6 +10,8 @@ namespace TiKvActors.Actors.Gateway;
 internal sealed class MonitoredResponder(IResponder inner, RequestMonitor monitor, MonitoredRequest request)
     : IResponder
 {
+    public bool IsCanceled => inner.IsCanceled;
+
     public void Respond(IMessage response)
     {
         monitor.End(request, response);

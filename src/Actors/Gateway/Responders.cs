@@ -30,6 +30,8 @@ internal abstract class MemoryReservingResponder(ResponseMemory memory) : IRespo
     /// <summary>Null until the response needs memory.</summary>
     public ResponseQuota.Reservation? Reservation { get; private set; }
 
+    public bool IsCanceled => memory.Account.IsDisposed;
+
     protected ResponseMemory Memory => memory;
 
     public abstract void Respond(IMessage response);
@@ -103,6 +105,8 @@ internal sealed class BatchResponder(BatchResponseCollector replies, ulong reque
 /// <summary>Releases the request's slot in an <see cref="AdmissionControl"/> when the request is answered.</summary>
 internal sealed class AdmittedResponder(IResponder inner, AdmissionControl admission, long bytes = 0) : IResponder
 {
+    public bool IsCanceled => inner.IsCanceled;
+
     public void Respond(IMessage response)
     {
         admission.Leave(bytes);

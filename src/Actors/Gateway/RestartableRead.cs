@@ -25,6 +25,8 @@ internal sealed class RestartableRead(
 
     public static TimeSpan MaxWait { get; } = TimeSpan.FromSeconds(30);
 
+    public bool IsCanceled => inner.IsCanceled;
+
     /// <summary>Returns whether a request's response can have many rows. It has no effect if they don't fit.</summary>
     public static bool AppliesTo(IRegionRequest request) =>
         request

@@ -34,6 +34,7 @@ internal sealed class StoreWorkers : IDisposable
     private readonly InlineReads _inlineReads;
     private readonly ReaderPool _pointReaders;
     private readonly ReaderPool _scanReaders;
+    private readonly RowMemory _rowMemory;
     private readonly IActorRef _slowWorker;
     private readonly IActorRef _measurer;
     private readonly WorkersByRegion<ApplierInbox> _appliers;
@@ -77,6 +78,10 @@ internal sealed class StoreWorkers : IDisposable
             "tikv.internal.dispatchers.point-read"
         );
         _scanReaders = StartReaders("scan-reader", settings.Store.ScanReaders, "tikv.internal.dispatchers.scan-read");
+        _rowMemory = new RowMemory(
+            settings.Budget.ComputedRowBytes,
+            settings.Store.ScanReaders + ReaderPool.SpareReaders
+        );
         _inlineReads = new InlineReads(() => _engine.NewSnapshot(onlyMemory: true), store.Clock);
 
         var source = Props.Create(() =>
@@ -172,12 +177,10 @@ internal sealed class StoreWorkers : IDisposable
             return;
         foreach (var task in reads)
         {
+            var plan = task.Request as CoprocessorRead;
+            plan?.RowMemory = _rowMemory;
             if (task.Request.IsScan)
-                _scanReaders.Submit(
-                    new Reader.Read(snapshot, [task], peer),
-                    task.Region,
-                    isPlan: task.Request is CoprocessorRead
-                );
+                _scanReaders.Submit(new Reader.Read(snapshot, [task], peer), task.Region, isPlan: plan is not null);
         }
 
         foreach (var task in decisions)

@@ -12,7 +12,7 @@ namespace TiKvActors.Coprocessor.Codecs;
 /// </code>
 /// A string in a key is the sort key of its collation, so the value has the original, in a <see cref="RowV2"/>.
 /// </summary>
-internal sealed class IndexDecoder(IReadOnlyList<ColumnInfo> columns) : RowDecoder(columns)
+internal sealed class IndexDecoder(IReadOnlyList<ColumnInfo> columns, EvalContext context) : RowDecoder(columns)
 {
     private const int PrefixBytes = 19;
     private const int MaxShortValueBytes = 9;
@@ -66,12 +66,17 @@ internal sealed class IndexDecoder(IReadOnlyList<ColumnInfo> columns) : RowDecod
     /// <param name="countsSpaces">
     /// True if the original of a string that has only lost its trailing spaces is their number.
     /// </param>
-    private static Datum Restore(Datum sortKey, RowV2 originals, long id, SqlType type, bool countsSpaces)
+    private Datum Restore(Datum sortKey, RowV2 originals, long id, SqlType type, bool countsSpaces)
     {
         if (!countsSpaces || Collation.Find(type.CollationId) is not ByteCollation)
             return originals.TryRead(id, type, out var original) ? original : sortKey;
-        return originals.TryRead(id, _countType, out var spaces) && spaces.Bits != 0
-            ? (byte[])[.. sortKey.Bytes, .. Enumerable.Repeat((byte)' ', (ushort)spaces.Bits)]
-            : sortKey;
+        if (!originals.TryRead(id, _countType, out var spaces) || spaces.Bits == 0)
+            return sortKey;
+        var length = sortKey.Bytes.Length + (ushort)spaces.Bits;
+        context.Allocate(length);
+        var padded = new byte[length];
+        Array.Fill(padded, (byte)' ');
+        sortKey.Bytes.CopyTo(padded);
+        return padded;
     }
 }

@@ -21,6 +21,9 @@ internal abstract class RowDecoder(IReadOnlyList<ColumnInfo> columns)
     /// <returns>The row, which is valid until the next call.</returns>
     public abstract Datum[] Decode(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value);
 
+    /// <summary>Drops all references to the last pair and its values.</summary>
+    public virtual void ForgetRow() => Array.Clear(Row);
+
     /// <summary>Returns a reader for what follows the first bytes of a key.</summary>
     protected static ByteReader After(int prefixBytes, ReadOnlyMemory<byte> key) =>
         new(ByteReader.Slice(key, prefixBytes, key.Length - prefixBytes));

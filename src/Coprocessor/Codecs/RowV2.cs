@@ -29,6 +29,8 @@ internal readonly ref struct RowV2
         _isLarge = (header[1] & 1) != 0;
         _valueCount = BinaryPrimitives.ReadUInt16LittleEndian(header[2..]);
         var idBytes = (_valueCount + BinaryPrimitives.ReadUInt16LittleEndian(header[4..])) * (_isLarge ? 4 : 1);
+        if (!_isLarge && idBytes > byte.MaxValue + 1)
+            throw UnsupportedRequestException.Malformed("a row has a column twice");
         var directory = ByteReader.Slice(bytes, HeaderBytes, idBytes + _valueCount * (_isLarge ? 4 : 2)).Span;
         _ids = directory[..idBytes];
         _ends = directory[idBytes..];
@@ -77,10 +79,26 @@ internal readonly ref struct RowV2
     {
         if (!_isLarge)
             return id is >= 0 and <= byte.MaxValue ? _ids.IndexOf((byte)id) : -1;
-        var index = _ids.Length / 4 - 1;
-        while (index >= 0 && BinaryPrimitives.ReadUInt32LittleEndian(_ids[(4 * index)..]) != id)
-            index--;
-        return index;
+        var index = SearchLarge(id, 0, _valueCount);
+        return index >= 0 ? index : SearchLarge(id, _valueCount, _ids.Length / 4);
+    }
+
+    /// <summary>Finds a column by binary search in a part of the ids of a large row.</summary>
+    private int SearchLarge(long id, int start, int end)
+    {
+        while (start < end)
+        {
+            var middle = (start + end) / 2;
+            var found = BinaryPrimitives.ReadUInt32LittleEndian(_ids[(4 * middle)..]);
+            if (found == id)
+                return middle;
+            if (found < id)
+                start = middle + 1;
+            else
+                end = middle;
+        }
+
+        return -1;
     }
 
     private long EndOf(int index) =>

@@ -1,5 +1,6 @@
 using TiKvActors.Coprocessor.Tipb;
 using TiKvActors.Coprocessor.Types;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Coprocessor.Codecs;
 
@@ -11,14 +12,18 @@ namespace TiKvActors.Coprocessor.Codecs;
 /// <param name="keyColumns">
 /// The ids of the columns of a clustered primary key; empty if the handle is an integer.
 /// </param>
-internal sealed class TableDecoder(IReadOnlyList<ColumnInfo> columns, IList<long> keyColumns) : RowDecoder(columns)
+internal sealed class TableDecoder(IReadOnlyList<ColumnInfo> columns, IList<long> keyColumns, EvalContext context)
+    : RowDecoder(columns)
 {
     /// <summary>The size of a key whose handle is an integer.</summary>
     public const int IntegerKeyBytes = PrefixBytes + sizeof(long);
 
     private const int PrefixBytes = 11;
 
-    private readonly Dictionary<long, Datum> _formatOne = [];
+    /// <summary>The memory of a decoded column of format 1.</summary>
+    private const int EntryBytes = 128;
+
+    private readonly Dictionary<ulong, Datum> _formatOne = new(SeededHashComparer.Instance);
     private (ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> FormatTwo) _current;
 
     /// <summary>The positions of the columns that are read for every row.</summary>
@@ -44,9 +49,21 @@ internal sealed class TableDecoder(IReadOnlyList<ColumnInfo> columns, IList<long
         _formatOne.Clear();
         // A row without columns is one NULL.
         for (var reader = new ByteReader(value); !isV2 && reader.Rest.Length > 1; )
-            _formatOne[DatumCodec.Read(ref reader).Bits] = DatumCodec.Read(ref reader);
+        {
+            context.Allocate(EntryBytes);
+            _formatOne[(ulong)DatumCodec.Read(ref reader).Bits] = DatumCodec.Read(ref reader);
+        }
+
         Read(_eager);
         return Row;
+    }
+
+    public override void ForgetRow()
+    {
+        base.ForgetRow();
+        _current = default;
+        _formatOne.Clear();
+        _formatOne.TrimExcess();
     }
 
     private void Read(int[] positions)
@@ -60,7 +77,7 @@ internal sealed class TableDecoder(IReadOnlyList<ColumnInfo> columns, IList<long
                 Row[i] = After(PrefixBytes, key).ReadSortable();
             else if (!row.TryRead(column.ColumnId, Types[i], out Row[i]))
                 Row[i] = DatumCodec.Interpret(
-                    _formatOne.TryGetValue(column.ColumnId, out var found) ? found : Supply(i, key),
+                    _formatOne.TryGetValue((ulong)column.ColumnId, out var found) ? found : Supply(i, key),
                     Types[i]
                 );
         }
@@ -74,8 +91,10 @@ internal sealed class TableDecoder(IReadOnlyList<ColumnInfo> columns, IList<long
         var column = Columns[index];
         if (column.ColumnId == PartitionColumn)
             return TableIdOf(key);
+        context.Spend(2L * keyColumns.Count);
         var place = keyColumns.IndexOf(column.ColumnId);
         var reader = place >= 0 ? After(PrefixBytes, key) : new ByteReader(column.DefaultVal.Memory);
+        context.Allocate(reader.Rest.Length);
         for (; place > 0; place--)
             DatumCodec.Read(ref reader);
         if (!reader.IsAtEnd)

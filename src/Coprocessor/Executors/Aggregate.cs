@@ -98,7 +98,7 @@ internal sealed class Aggregate
             case not ExprType.Count when isFirst:
             case ExprType.Min when _order!(value, old) < 0:
             case ExprType.Max when _order!(value, old) > 0:
-                _context.Spend(value.Size);
+                _context.Allocate(value.Size);
                 state.Value = value.Detach();
                 return value.Size - old.Size;
             default:
@@ -117,11 +117,12 @@ internal sealed class Aggregate
         };
 
     /// <summary>Unlike ORDER BY, these functions compare the members of an enum by their names.</summary>
-    private static Comparison<Datum> OrderOf(SqlType type)
+    private Comparison<Datum> OrderOf(SqlType type)
     {
         var order = Datum.OrderOf(
             type.IsHybrid ? DatumKind.String : type.Kind,
-            type.Code == ColumnType.Bit ? 0 : type.CollationId
+            type.Code == ColumnType.Bit ? 0 : type.CollationId,
+            _context
         );
         return type.IsHybrid ? (a, b) => order(type.StringOf(a.Bits), type.StringOf(b.Bits)) : order;
     }

@@ -3,6 +3,7 @@ using Google.Protobuf;
 using TiKvActors.Coprocessor.Codecs;
 using TiKvActors.Coprocessor.Expressions;
 using TiKvActors.Coprocessor.Types;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Coprocessor.Executors;
 
@@ -27,7 +28,7 @@ internal sealed class AggregationExecutor(
     private readonly Evaluator[] _groupBy = [.. groupBy.Select(value => value.As(value.Type.Kind, context))];
     private readonly Datum[] _values = new Datum[groupBy.Length];
     private readonly ArrayBufferWriter<byte> _key = new();
-    private readonly OrderedDictionary<ByteString, Group> _groups = [];
+    private readonly OrderedDictionary<ByteString, Group> _groups = new(SeededHashComparer.Instance);
     private Group? _current;
 
     private sealed record Group(ByteString Key, Datum[] Values, Accumulator[] States);
@@ -55,6 +56,8 @@ internal sealed class AggregationExecutor(
 
     public override IEnumerable<Datum[]> Drain() => _groups.Values.Select(RowOf);
 
+    public override void ForgetRow() => Array.Clear(_values);
+
     private void ComputeKey(Datum[] row)
     {
         _key.ResetWrittenCount();
@@ -64,7 +67,8 @@ internal sealed class AggregationExecutor(
             var start = _key.WrittenCount;
             if (!value.IsNull)
                 ChunkColumn.WriteValue(_key, value, groupBy[i].Type);
-            EvalContext.Spend(_key.WrittenCount - start);
+            // The key of a new group is copied once more.
+            EvalContext.Allocate(2L * (_key.WrittenCount - start));
             _key.WriteLittleEndian(value.IsNull ? -1 : start);
         }
     }

@@ -23,6 +23,9 @@ internal sealed class OutputExecutor(
         context
     )
 {
+    /// <summary>The memory of the empty buffers of a column.</summary>
+    public const int ColumnBytes = 512;
+
     private const int ChunkRows = 1024;
     private const int ChunkBytes = 256 << 10;
 
@@ -41,9 +44,9 @@ internal sealed class OutputExecutor(
         {
             var value = row[offsets[i]];
             var bytes = _columns?[i].Add(value.InZoneOf(EvalContext)) ?? WriteDatum(value, Types[i]);
-            EvalContext.Spend(bytes);
             _bytes += bytes;
             // The chunks are copied once more, into the response.
+            EvalContext.Allocate(2L * bytes);
             MemoryBytes += 2 * bytes;
         }
 

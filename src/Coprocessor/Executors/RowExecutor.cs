@@ -24,8 +24,13 @@ internal class RowExecutor(SqlType[] types, EvalContext context)
     /// <returns>False if further rows would change nothing.</returns>
     public virtual bool Add(Datum[] row) => Produce(row);
 
-    /// <summary>Returns the rows that the executor has buffered until the end of its input.</summary>
-    public virtual IEnumerable<Datum[]> Drain() => [];
+    /// <summary>
+    /// Returns the rows that the executor has buffered until the end of its input. Null only lets the scan pause.
+    /// </summary>
+    public virtual IEnumerable<Datum[]?> Drain() => [];
+
+    /// <summary>Drops all references to the values of the last row.</summary>
+    public virtual void ForgetRow() { }
 
     /// <inheritdoc cref="Add" path="/returns"/>
     public bool Produce(Datum[] row)
@@ -39,7 +44,7 @@ internal class RowExecutor(SqlType[] types, EvalContext context)
     /// <summary>Returns a copy of a row that can be kept.</summary>
     protected Datum[] Detach(Datum[] row)
     {
-        context.Spend(SizeOf(row));
+        context.Allocate(SizeOf(row));
         return Array.ConvertAll(row, value => value.Detach());
     }
 }

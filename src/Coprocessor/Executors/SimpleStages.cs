@@ -36,6 +36,8 @@ internal sealed class ProjectionExecutor(Expression[] columns, EvalContext conte
             _row[i] = _columns[i](row);
         return Produce(_row);
     }
+
+    public override void ForgetRow() => Array.Clear(_row);
 }
 
 /// <summary>Forwards the first rows.</summary>

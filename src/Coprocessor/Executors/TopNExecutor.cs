@@ -53,17 +53,30 @@ internal sealed class TopNExecutor : RowExecutor
         return true;
     }
 
-    public override IEnumerable<Datum[]> Drain() =>
-        new Stack<Datum[]>(Enumerable.Range(0, _rows.Count).Select(_ => _rows.Dequeue()));
+    public override IEnumerable<Datum[]?> Drain()
+    {
+        var sorted = new Stack<Datum[]>(_rows.Count);
+        while (_rows.TryDequeue(out var last, out _))
+        {
+            sorted.Push(last);
+            yield return null;
+        }
+
+        foreach (var row in sorted)
+            yield return row;
+    }
+
+    public override void ForgetRow() => Array.Clear(_key);
 
     // TiDB and MySQL round computed floats to single precision before they sort them. TiKV doesn't.
-    private static Comparison<Datum> OrderOf(SqlType type) =>
+    private Comparison<Datum> OrderOf(SqlType type) =>
         type.Code == ColumnType.Float
             ? (a, b) => ((float)a.Real).CompareTo((float)b.Real)
-            : Datum.OrderOf(type.Kind, type.CollationId);
+            : Datum.OrderOf(type.Kind, type.CollationId, EvalContext);
 
     private int Compare(Datum[] a, Datum[] b)
     {
+        EvalContext.Spend(a.Length);
         for (var i = 0; i < a.Length; i++)
         {
             var order = a[i].IsNull || b[i].IsNull ? b[i].IsNull.CompareTo(a[i].IsNull) : _order[i].Order(a[i], b[i]);

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Google.Protobuf;
 using TiKvActors.Coprocessor.Tipb;
 using TiKvActors.Coprocessor.Types;
 
@@ -10,6 +11,9 @@ namespace TiKvActors.Coprocessor.Expressions;
 /// </summary>
 internal sealed class Casts(FunctionCall call)
 {
+    private static readonly MessageParser<InUnionMetadata> _metadataParser =
+        InUnionMetadata.Parser.WithDiscardUnknownFields(true);
+
     private readonly SqlType _from = call[0].Type;
     private readonly SqlType _to = call.Type;
     private readonly EvalContext _context = call.EvalContext;
@@ -17,10 +21,7 @@ internal sealed class Casts(FunctionCall call)
     /// <summary>
     /// True for a cast to the type of a UNION's column. If that is unsigned, negative numbers become 0.
     /// </summary>
-    private readonly bool _isInUnion = InUnionMetadata
-        .Parser.WithDiscardUnknownFields(true)
-        .ParseFrom(call.Metadata)
-        .InUnion;
+    private readonly bool _isInUnion = _metadataParser.ParseFrom(call.Metadata).InUnion;
 
     private bool ClampsNegative => _isInUnion && _to.IsUnsigned;
 
@@ -45,17 +46,18 @@ internal sealed class Casts(FunctionCall call)
         {
             DatumKind.Int => value.IsUnsigned ? (ulong)value.Bits : value.Bits,
             DatumKind.Real => value.Real,
-            DatumKind.String => NumberText.ParseReal(value.ToString(), acceptsEmpty: true, context),
+            DatumKind.String => NumberText.ParseReal(context.TextOf(value), acceptsEmpty: true, context),
             DatumKind.Json => JsonToReal(value.Json, context),
             _ => DigitsOf(value, type).ToDouble(),
         };
 
-    public static Datum ToText(Datum value, SqlType type) =>
+    public static Datum ToText(Datum value, SqlType type, EvalContext context) =>
         value.Kind switch
         {
             DatumKind.Int when type.Code == ColumnType.Year && value.Bits == 0 => "0000",
             // TiDB and TiKV write the hidden digits of a decimal, too. MySQL doesn't.
-            DatumKind.Int or DatumKind.Decimal or DatumKind.Time or DatumKind.Json => value.ToString(),
+            DatumKind.Int or DatumKind.Decimal or DatumKind.Time => value.ToString(),
+            DatumKind.Json => JsonText.Format(value.Json, context),
             DatumKind.Real => type.Code == ColumnType.Float
                 ? NumberText.FormatPlain((float)value.Real)
                 : NumberText.FormatPlain(value.Real),
@@ -78,11 +80,11 @@ internal sealed class Casts(FunctionCall call)
             case JsonType.Integer or JsonType.Unsigned or JsonType.Double:
                 return json.Real;
             case JsonType.String:
-                return NumberText.ParseReal(((Datum)json.Bytes).ToString(), acceptsEmpty: false, context);
+                return NumberText.ParseReal(context.TextOf(json.Bytes), acceptsEmpty: false, context);
             case JsonType.Literal when json.Boolean is { } truth:
                 return truth ? 1 : 0;
             default:
-                context.ReportTruncation("FLOAT", JsonText.Format(json));
+                context.ReportTruncation("FLOAT", context.Quote(json));
                 return 0;
         }
     }
@@ -97,7 +99,7 @@ internal sealed class Casts(FunctionCall call)
                 ? 0
                 : Clamp(Int128.CreateSaturating(value.Decimal.Round(0).IntegerPart), _to.IsUnsigned, "DECIMAL", value),
             DatumKind.Json => JsonAsInteger(value.Json),
-            _ => TextAsInteger(value.ToString().Trim()),
+            _ => TextAsInteger(_context.TextOf(value).Trim()),
         };
 
     private long JsonAsInteger(Json json)
@@ -116,7 +118,7 @@ internal sealed class Casts(FunctionCall call)
             case JsonType.Literal when json.Boolean is { } truth:
                 return truth ? 1 : 0;
             default:
-                _context.ReportTruncation("INTEGER", JsonText.Format(json));
+                _context.ReportTruncation("INTEGER", _context.Quote(json));
                 return 0;
         }
     }
@@ -124,7 +126,7 @@ internal sealed class Casts(FunctionCall call)
     /// <summary>TiDB and TiKV round a fraction here, unlike in other strings. MySQL cuts it off.</summary>
     private long JsonStringAsInteger(Json json)
     {
-        var text = ((Datum)json.Bytes).ToString();
+        var text = _context.TextOf(json.Bytes);
         var prefix = NumberText.PrefixOf(text.Trim());
         if (prefix.Length == 0 || prefix.Length < text.Trim().Length)
             _context.ReportTruncation("DOUBLE", text);
@@ -139,7 +141,7 @@ internal sealed class Casts(FunctionCall call)
     {
         var clamped = Arithmetic.Clamp(value, isUnsigned);
         if (clamped != value)
-            _context.ReportTruncation("BIGINT", JsonText.Format(original), SqlErrorCode.OutOfRange);
+            _context.ReportTruncation("BIGINT", _context.Quote(original), SqlErrorCode.OutOfRange);
         return (long)clamped;
     }
 
@@ -180,7 +182,7 @@ internal sealed class Casts(FunctionCall call)
     {
         var clamped = Arithmetic.Clamp(value, isUnsigned);
         if (clamped != value)
-            _context.ReportOverflow(type, original.ToString(), target: "BIGINT");
+            _context.ReportOverflow(type, _context.Quote(original), target: "BIGINT");
         return (long)clamped;
     }
 
@@ -231,11 +233,11 @@ internal sealed class Casts(FunctionCall call)
     {
         var text = json.Type switch
         {
-            JsonType.String => Utf8Text.TrimAscii(((Datum)json.Bytes).ToString()),
+            JsonType.String => Utf8Text.TrimAscii(_context.TextOf(json.Bytes)),
             JsonType.Double => ((Datum)json.Real).ToString(),
             JsonType.Literal when json.Boolean is { } truth => truth ? "1" : "0",
             // Only the text of an integer is a number.
-            _ => JsonText.Format(json),
+            _ => _context.Quote(json),
         };
         var number = NumberText.ParseDecimal(text, out var problem);
         // Unlike for other strings, TiDB has another code if it has found a number.
@@ -248,7 +250,7 @@ internal sealed class Casts(FunctionCall call)
 
     private SqlDecimal ParseDecimal(Datum value)
     {
-        var text = Utf8Text.TrimAscii(value.ToString());
+        var text = Utf8Text.TrimAscii(_context.TextOf(value));
         var number = NumberText.ParseDecimal(text, out var problem);
         if (value.Kind == DatumKind.Real && problem == SqlErrorCode.OutOfRange)
             _context.ReportOverflow("DECIMAL", text, target: "DECIMAL");
@@ -282,7 +284,7 @@ internal sealed class Casts(FunctionCall call)
 
     private Datum AsString(Datum value)
     {
-        var text = ToText(value, _from).Memory;
+        var text = ToText(value, _from, _context).Memory;
         _context.Spend(text.Length);
         if (_to.Length >= 0 && text.Length > _to.Length)
             return Cut(text);
@@ -322,9 +324,9 @@ internal sealed class Casts(FunctionCall call)
     /// <summary>Truncates a binary string, or pads it with zeros.</summary>
     private byte[] Resize(ReadOnlySpan<byte> bytes, int length)
     {
-        _context.Spend(length);
-        var resized = bytes.ToArray();
-        Array.Resize(ref resized, length);
+        _context.Allocate(length);
+        var resized = new byte[length];
+        bytes[..Math.Min(bytes.Length, length)].CopyTo(resized);
         return resized;
     }
 
@@ -346,9 +348,12 @@ internal sealed class Casts(FunctionCall call)
             DatumKind.Real or DatumKind.Decimal => Json.Of(ToReal(value, _from, _context)),
             DatumKind.String when _from is { IsBinary: true, IsHybrid: false } => Json.OfString(
                 _from is { Code: ColumnType.Char, Length: > 0 } ? Resize(value.Bytes, _from.Length) : value.Bytes,
+                _context,
                 _from.Code
             ),
-            DatumKind.String => _to.ParsesJson ? JsonText.Parse(value.Memory, _context) : Json.OfString(value.Bytes),
+            DatumKind.String => _to.ParsesJson
+                ? JsonText.Parse(value.Memory, _context)
+                : Json.OfString(value.Bytes, _context),
             DatumKind.Time => Json.Of(
                 value.Time.Type switch
                 {

@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Text;
 using TiKvActors.Coprocessor.Types;
 
@@ -28,11 +27,7 @@ internal static class CharsetConversions
             throw UnsupportedRequestException.Unsupported(
                 $"a conversion from the character set '{call[0].Type.Charset}'"
             );
-        return call.Map(DatumKind.String, text =>
-        {
-            call.EvalContext.Spend(2L * text.Bytes.Length);
-            return EncodeGbk(text.Bytes);
-        });
+        return call.Map(DatumKind.String, text => EncodeGbk(text.Bytes, call.EvalContext));
     }
 
     private static Evaluator FromBinary(FunctionCall call)
@@ -43,7 +38,7 @@ internal static class CharsetConversions
             "utf8" or "utf8mb4" => bytes => System.Text.Unicode.Utf8.IsValid(bytes.Bytes) ? bytes : Datum.Null,
             "ascii" => bytes => Ascii.IsValid(bytes.Bytes) ? bytes : Datum.Null,
             "latin1" => bytes => bytes,
-            "gbk" => bytes => DecodeGbk(bytes.Bytes),
+            "gbk" => bytes => DecodeGbk(bytes.Bytes, call.EvalContext),
             _ => throw UnsupportedRequestException.Unsupported($"a conversion to the character set '{charset}'"),
         };
         return call.Map(DatumKind.String, bytes =>
@@ -66,38 +61,41 @@ internal static class CharsetConversions
         return bytes.Length > QuotedBytes ? $"{text}..." : $"{text}";
     }
 
-    private static ReadOnlyMemory<byte> EncodeGbk(ReadOnlySpan<byte> text)
+    private static ReadOnlyMemory<byte> EncodeGbk(ReadOnlySpan<byte> text, EvalContext context)
     {
-        var output = new ArrayBufferWriter<byte>();
+        var output = new ValueBuilder(text.Length, context);
         while (!text.IsEmpty)
         {
+            context.Spend(4);
             var before = text;
             var code = Gbk.CodeOf(Utf8Text.Take(ref text))
                 ?? throw new SqlException(
                     SqlErrorCode.InvalidCharacter,
                     $"Invalid gbk character string: '{Convert.ToHexString(before[..^text.Length])}'"
                 );
-            output.WriteBigEndian(code, bytes: code > byte.MaxValue ? 2 : 1);
+            if (code > byte.MaxValue)
+                output.Write((byte)(code >> 8));
+            output.Write((byte)code);
         }
 
-        return output.WrittenMemory;
+        return output.Value;
     }
 
     /// <returns>NULL if the bytes are not GBK.</returns>
-    private static Datum DecodeGbk(ReadOnlySpan<byte> bytes)
+    private static Datum DecodeGbk(ReadOnlySpan<byte> bytes, EvalContext context)
     {
-        var output = new ArrayBufferWriter<byte>();
+        var output = new ValueBuilder(bytes.Length, context);
         while (!bytes.IsEmpty)
         {
             var length = Ascii.IsValid(bytes[0]) || bytes.Length == 1 ? 1 : 2;
             var code = length == 1 ? bytes[0] : bytes[0] << 8 | bytes[1];
             if (!_gbkCharacters.Value.TryGetValue(code, out var character))
                 return Datum.Null;
-            output.Advance(character.EncodeToUtf8(output.GetSpan(character.Utf8SequenceLength)));
+            output.Write(character);
             bytes = bytes[length..];
         }
 
-        return output.WrittenMemory;
+        return output.Value;
     }
 
     private static Dictionary<int, Rune> ListGbkCharacters()

@@ -35,7 +35,7 @@ internal static class Comparisons
     }
 
     private static Comparison<Datum> OrderOf(FunctionCall call, DatumKind kind) =>
-        Datum.OrderOf(kind, call.Type.CollationId);
+        Datum.OrderOf(kind, call.Type.CollationId, call.EvalContext);
 
     private static Evaluator IsNull(Evaluator argument) => row => argument(row).IsNull;
 
@@ -74,9 +74,9 @@ internal static class Comparisons
         var subject = call.Argument(0, kind);
         var order = OrderOf(call, kind);
         // Lists can have thousands of constants, so those are sorted.
-        var byConstancy = call
-            .Arguments.Skip(1)
-            .ToLookup(item => item.Constant is { IsNull: false }, item => item.As(kind, call.EvalContext));
+        var byConstancy = Enumerable
+            .Range(1, call.Arguments.Length - 1)
+            .ToLookup(i => call[i].Constant is { IsNull: false }, i => call.Argument(i, kind));
         var constants = new SortedSet<Datum>(Comparer<Datum>.Create(order));
         foreach (var constant in byConstancy[true])
             constants.Add(constant([]));

@@ -40,10 +40,10 @@ internal static class ControlFlow
             DatumKind.Real => value.Real != 0,
             DatumKind.Decimal => value.Decimal.Sign != 0,
             DatumKind.String => !value.Bytes.IsEmpty
-                && NumberText.ParseReal(value.ToString(), acceptsEmpty: false, context) != 0,
+                && NumberText.ParseReal(context.TextOf(value), acceptsEmpty: false, context) != 0,
             DatumKind.Time => !value.Time.IsZero,
             DatumKind.Duration => value.Duration.Nanoseconds != 0,
-            DatumKind.Json => value.Json.CompareTo(_jsonZero) != 0,
+            DatumKind.Json => value.Json.CompareTo(_jsonZero, context) != 0,
             DatumKind.Vector => !value.Bytes.IsEmpty,
             _ => false,
         };

@@ -68,9 +68,9 @@ internal sealed class DateArithmetic(FunctionCall call, int sign)
             DatumKind.Int => TimeParser.Parse(value.Bits, _context),
             DatumKind.Real => FromReal(value.Real),
             DatumKind.Decimal => FromDecimal(value.Decimal),
-            _ => FromText(value.ToString()),
+            _ => FromText(_context.TextOf(value)),
         };
-        return time is { } valid ? valid : _context.RejectTime(value.ToString());
+        return time is { } valid ? valid : _context.RejectTime(_context.Quote(value));
     }
 
     // MySQL and TiKV round to microseconds. TiDB cuts off the rest.

@@ -14,6 +14,15 @@ internal delegate Datum Evaluator(Datum[] row);
 /// <param name="Constant">The value, if the expression is a constant.</param>
 internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Constant = null)
 {
+    /// <summary>The memory of a compiled constant or column.</summary>
+    private const int LeafBytes = 128;
+
+    /// <summary>The memory of a compiled call, without its arguments.</summary>
+    private const int CallBytes = 512;
+
+    /// <summary>The work of a typical call on small values.</summary>
+    private const int CallSteps = 32;
+
     public bool IsColumn { get; init; }
 
     /// <param name="columns">The number of columns in a row.</param>
@@ -24,18 +33,19 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
     {
         var type = SqlType.Of(expr?.FieldType);
         var isUnsigned = type.IsUnsigned;
-        switch (expr!.Tp)
+        context.Budget.Keep(expr!.Tp == ExprType.ScalarFunc ? CallBytes : LeafBytes);
+        switch (expr.Tp)
         {
             case ExprType.ColumnRef:
                 var index = new ByteReader(expr.Val.Memory).ReadSortable();
                 return index < 0 || index >= columns
                     ? throw UnsupportedRequestException.Malformed($"there is no column {index}")
-                    : new(type, row => row[index].InZoneOf(context).WithSign(isUnsigned)) { IsColumn = true };
+                    : new(type, ColumnAt((int)index, isUnsigned, context)) { IsColumn = true };
             case ExprType.ScalarFunc:
                 var compile = FunctionRegistry.Find(expr.Sig);
                 Expression[] arguments = [.. expr.Children.Select(c => Compile(c, columns, context))];
                 var evaluate = compile(new FunctionCall(type, arguments, context, expr.Val));
-                return new(type, type.Kind == DatumKind.Int ? row => evaluate(row).WithSign(isUnsigned) : evaluate);
+                return new(type, Meter(evaluate, type, context.Budget));
             default:
                 var value = ReadConstant(expr, type).InZoneOf(context).WithSign(isUnsigned);
                 return new(type, _ => value, value);
@@ -52,7 +62,11 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
             return row =>
             {
                 var value = Evaluate(row);
-                return value.Kind == DatumKind.Int ? Type.StringOf(value.Bits) : value;
+                if (value.Kind != DatumKind.Int)
+                    return value;
+                var name = Type.StringOf(value.Bits);
+                context.Allocate(name.Length);
+                return name;
             };
         }
         if (Constant is not { IsNull: false } constant || constant.Kind == kind)
@@ -65,17 +79,46 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
             (DatumKind.Int, DatumKind.Int) => constant.WithSign(Type.IsUnsigned),
             (DatumKind.Real, _) => Casts.ToReal(constant, Type, context),
             (DatumKind.Decimal, DatumKind.Int) => SqlDecimal.Of(constant.Integer),
-            (DatumKind.String, _) => Casts.ToText(constant, Type),
+            (DatumKind.String, _) => Casts.ToText(constant, Type, context),
             _ => constant,
         };
         return _ => constant;
+    }
+
+    /// <summary>Reads a column, and pays for one fast pass over its value.</summary>
+    private static Evaluator ColumnAt(int index, bool isUnsigned, EvalContext context) =>
+        row =>
+        {
+            context.Spend(row[index].Size / RowBudget.BytesPerStep);
+            return row[index].InZoneOf(context).WithSign(isUnsigned);
+        };
+
+    /// <summary>
+    /// Makes a call pay for one fast pass over its result, and release the memory of its arguments and temporaries.
+    /// </summary>
+    private static Evaluator Meter(Evaluator evaluate, SqlType type, RowBudget budget)
+    {
+        var isInteger = type.Kind == DatumKind.Int;
+        var isUnsigned = type.IsUnsigned;
+        return row =>
+        {
+            var mark = budget.Bytes;
+            var value = evaluate(row);
+            if (budget.Bytes != mark)
+                budget.ReleaseSince(mark, value.RetainedBytes);
+            budget.Spend(CallSteps + value.Size / RowBudget.BytesPerStep);
+            return isInteger ? value.WithSign(isUnsigned) : value;
+        };
     }
 
     private static Datum NumberOf(Datum literal, EvalContext context)
     {
         var bytes = literal.Bytes.TrimStart((byte)0);
         if (bytes.Length > sizeof(long))
-            context.ReportTruncation("BINARY", $"0x{Convert.ToHexStringLower(bytes)}");
+            context.ReportTruncation(
+                "BINARY",
+                $"0x{Convert.ToHexStringLower(bytes[..Math.Min(bytes.Length, EvalContext.QuotedChars)])}"
+            );
         return Datum.OfInteger(
             bytes.Length > sizeof(long) ? -1 : bytes.ToArray().Aggregate(0L, (bits, next) => bits << 8 | next),
             true

@@ -1,5 +1,4 @@
 using Google.Protobuf;
-using TiKvActors.Coprocessor.Tipb;
 using TiKvActors.Coprocessor.Types;
 
 namespace TiKvActors.Coprocessor.Expressions;
@@ -7,17 +6,18 @@ namespace TiKvActors.Coprocessor.Expressions;
 /// <summary>A call of a function being compiled. Its methods build the evaluators that most functions need.</summary>
 /// <param name="Type">The type of the result. Its collation is the one by which the function compares strings.</param>
 /// <param name="Metadata">A message with further settings, for some functions.</param>
-internal sealed record FunctionCall(SqlType Type, Expression[] Arguments, EvalContext EvalContext, ByteString Metadata)
+internal record FunctionCall(SqlType Type, Expression[] Arguments, EvalContext EvalContext, ByteString Metadata)
 {
     public Expression this[int index] =>
         index < Arguments.Length
             ? Arguments[index]
             : throw UnsupportedRequestException.Malformed("a function has too few arguments");
 
-    public Evaluator Argument(int index, DatumKind kind) => this[index].As(kind, EvalContext);
+    /// <summary>Returns an argument as a kind of value. Tests override this to learn a function's parameters.</summary>
+    public virtual Evaluator Argument(int index, DatumKind kind) => this[index].As(kind, EvalContext);
 
     public Evaluator[] Rest(int index, DatumKind kind) =>
-        [.. Arguments.Skip(index).Select(argument => argument.As(kind, EvalContext))];
+        [.. Arguments.Skip(index).Select((_, i) => Argument(index + i, kind))];
 
     /// <summary>Applies a function to the arguments. The result is NULL if one of them is.</summary>
     public Evaluator Map(DatumKind kind, Func<Datum, Datum> function)
@@ -54,6 +54,14 @@ internal sealed record FunctionCall(SqlType Type, Expression[] Arguments, EvalCo
         where T : class
     {
         T? parsed = null;
-        return this[index].Constant is null ? parse : value => parsed ??= parse(value);
+        return this[index].Constant is null ? parse : value => parsed ??= ParseAndKeep(value);
+
+        T ParseAndKeep(Datum value)
+        {
+            var mark = EvalContext.Budget.Bytes;
+            var result = parse(value);
+            EvalContext.Budget.KeepSince(mark);
+            return result;
+        }
     }
 }

@@ -8,22 +8,28 @@ internal static class JsonFunctions
     public static void AddTo(FunctionRegistry table)
     {
         table.Add("JsonExtractSig", Extract);
-        table.Add("JsonUnquoteSig", DatumKind.String, text => JsonText.Unquote(text.Memory));
+        table.Add("JsonUnquoteSig", call =>
+            call.Map(DatumKind.String, text => JsonText.Unquote(text.Memory, call.EvalContext))
+        );
         table.Add("JsonTypeSig", DatumKind.Json, value => value.Json.Category.Name);
         table.Add("JsonValidJsonSig", DatumKind.Json, _ => true);
-        table.Add("JsonValidStringSig", DatumKind.String, text => JsonText.IsValid(text.Memory));
+        table.Add("JsonValidStringSig", call =>
+            call.Map(DatumKind.String, text => JsonText.IsValid(text.Memory, call.EvalContext))
+        );
         table.Add("JsonValidOthersSig", call => call.Map(call[0].Type.Kind, _ => false));
-        table.Add("JsonMemberOfSig", DatumKind.Json, (item, list) =>
-            list.Json.Type == JsonType.Array
-                ? list.Json.Members.Any(member => member.Value.CompareTo(item.Json) == 0)
-                : list.Json.CompareTo(item.Json) == 0
+        table.Add("JsonMemberOfSig", call =>
+            call.Map(DatumKind.Json, DatumKind.Json, (item, list) =>
+                list.Json.Type == JsonType.Array
+                    ? list.Json.Values.Any(element => element.CompareTo(item.Json, call.EvalContext) == 0)
+                    : list.Json.CompareTo(item.Json, call.EvalContext) == 0
+            )
         );
         table.Add("JsonLengthSig", Length);
         table.Add("JsonContainsSig", Contains);
     }
 
     public static Func<Datum, JsonPath> PathAt(FunctionCall call, int index) =>
-        call.Parser(index, text => new JsonPath(text.ToString()));
+        call.Parser(index, text => new JsonPath(text, call.EvalContext));
 
     private static Evaluator Extract(FunctionCall call)
     {
@@ -42,11 +48,10 @@ internal static class JsonFunctions
 
     private static Json? Extract(Json document, JsonPath[] paths, EvalContext context)
     {
-        var found = paths.SelectMany(path => path.Find(document, context)).ToList();
+        var found = paths.SelectMany(path => path.Find(document)).ToList();
         if (found.Count == 0 || (found.Count == 1 && paths is [{ HasWildcard: false }]))
             return found.FirstOrDefault();
-        context.Spend(found.Sum(value => (long)value.Data.Length));
-        return Json.OfMembers(found);
+        return Json.OfArray(found, context);
     }
 
     private static Json? ExtractOne(Datum document, JsonPath path, EvalContext context) =>
@@ -68,36 +73,23 @@ internal static class JsonFunctions
             if (json is null)
                 return Datum.Null;
             if (json.IsContainer)
-                return json.Members.Length;
+                return json.Count;
             return 1;
         }
     }
 
     private static Evaluator Contains(FunctionCall call)
     {
+        var containment = new JsonContainment(call.EvalContext);
         if (call.Arguments.Length == 2)
             return call.Map(DatumKind.Json, DatumKind.Json, (document, part) =>
-                Contains(document.Json, part.Json, call.EvalContext)
+                containment.Contains(document.Json, part.Json)
             );
         var parse = PathAt(call, 2);
         return call.Map(DatumKind.Json, DatumKind.Json, DatumKind.String, (document, part, path) =>
             ExtractOne(document, parse(path), call.EvalContext) is { } whole
-                ? Contains(whole, part.Json, call.EvalContext)
+                ? containment.Contains(whole, part.Json)
                 : Datum.Null
         );
-    }
-
-    private static bool Contains(Json whole, Json part, EvalContext context)
-    {
-        context.Spend(whole.Members.Length * (whole.Type == JsonType.Object ? (long)part.Members.Length : 1));
-        return (whole.Type, part.Type) switch
-        {
-            (JsonType.Object, JsonType.Object) => part.Members.All(m =>
-                whole.Find(m.Key) is { } own && Contains(own, m.Value, context)
-            ),
-            (JsonType.Array, JsonType.Array) => part.Members.All(m => Contains(whole, m.Value, context)),
-            (JsonType.Array, _) => whole.Members.Any(m => Contains(m.Value, part, context)),
-            _ => whole.CompareTo(part) == 0,
-        };
     }
 }

@@ -31,7 +31,9 @@ internal sealed class JsonModifyFunctions(FunctionCall call)
     {
         var elements = call.Rest(0, DatumKind.Json);
         return row =>
-            _editor.CheckDepth(_editor.ArrayOf(Array.ConvertAll(elements, element => MemberOf(element(row)))));
+            _editor.CheckDepth(
+                Json.OfArray(Array.ConvertAll(elements, element => MemberOf(element(row))), call.EvalContext)
+            );
     }
 
     private Evaluator BuildObject()
@@ -50,11 +52,10 @@ internal sealed class JsonModifyFunctions(FunctionCall call)
                         SqlErrorCode.JsonKeyIsNull,
                         "JSON documents may not contain NULL member names."
                     );
-                call.EvalContext.Spend(key.Size);
-                members[key.Bytes.ToArray()] = MemberOf(pair.Value(row));
+                members[JsonEditor.CopyKey(key.Bytes, call.EvalContext)] = MemberOf(pair.Value(row));
             }
 
-            return _editor.CheckDepth(_editor.ObjectOf(members));
+            return _editor.CheckDepth(Json.OfObject(members, call.EvalContext));
         };
     }
 
@@ -71,9 +72,10 @@ internal sealed class JsonModifyFunctions(FunctionCall call)
             var original = document(row);
             if (original.IsNull || paths(row) is not { } targets)
                 return Datum.Null;
+            var mark = call.EvalContext.Budget.Bytes;
             var result = original.Json;
             foreach (var (path, value) in targets.Zip(values))
-                result = edit(_editor, result, path, MemberOf(value(row)));
+                result = _editor.ReleaseSince(mark, edit(_editor, result, path, MemberOf(value(row))));
             return _editor.CheckDepth(result);
         };
     }
@@ -87,7 +89,10 @@ internal sealed class JsonModifyFunctions(FunctionCall call)
             var original = document(row);
             if (original.IsNull || paths(row) is not { } targets)
                 return Datum.Null;
-            return targets.Aggregate(original.Json, _editor.Remove);
+            var mark = call.EvalContext.Budget.Bytes;
+            return targets.Aggregate(original.Json, (json, path) =>
+                _editor.ReleaseSince(mark, _editor.Remove(json, path))
+            );
         };
     }
 
@@ -108,8 +113,6 @@ internal sealed class JsonModifyFunctions(FunctionCall call)
                 var text = argument.Text(row);
                 if (text.IsNull)
                     return null;
-                // The parsed steps of all paths are in memory together.
-                call.EvalContext.Spend(64L * text.Bytes.Length);
                 paths.Add(argument.Parse(text));
             }
 
@@ -140,6 +143,7 @@ internal sealed class JsonModifyFunctions(FunctionCall call)
         var patches = call.Rest(1, DatumKind.Json);
         return row =>
         {
+            var mark = call.EvalContext.Budget.Bytes;
             var result = first(row);
             foreach (var argument in patches)
             {
@@ -148,7 +152,7 @@ internal sealed class JsonModifyFunctions(FunctionCall call)
                 if (patch.IsNull || patch.Json.Type != JsonType.Object)
                     result = patch;
                 else if (!result.IsNull)
-                    result = _editor.Patch(result.Json, patch.Json);
+                    result = _editor.ReleaseSince(mark, _editor.Patch(result.Json, patch.Json));
             }
 
             return result;

@@ -13,10 +13,13 @@ internal sealed class LikePattern
     private readonly Collation _collation;
 
     /// <summary>The characters and wildcards.</summary>
-    private readonly List<int> _items = [];
+    private readonly List<int> _items;
 
-    public LikePattern(ReadOnlySpan<byte> pattern, byte escape, Collation collation)
+    public LikePattern(ReadOnlySpan<byte> pattern, byte escape, Collation collation, EvalContext context)
     {
+        context.Spend(pattern.Length);
+        context.Allocate((long)sizeof(int) * pattern.Length);
+        _items = new(pattern.Length);
         _collation = collation;
         while (!pattern.IsEmpty)
         {

@@ -85,8 +85,9 @@ internal static class MathFunctions
         {
             if (!IsBase(from.Bits) || !IsBase(to.Bits))
                 return Datum.Null;
-            call.EvalContext.Spend(2L * number.Bytes.Length);
-            var text = literalBits is null ? number.ToString() : ChangeBase(literalBits, 2, (int)from.Bits);
+            var text = literalBits is null
+                ? call.EvalContext.TextOf(number)
+                : ChangeBase(literalBits, 2, (int)from.Bits);
             return ChangeBase(text, (int)from.Bits, (int)to.Bits);
         });
 
@@ -103,7 +104,9 @@ internal static class MathFunctions
             return null;
         if (argument.Type.Length != 3 * value.Bytes.Length)
             return null;
-        return string.Concat(value.Bytes.ToArray().Select(part => $"{part:B8}"));
+        // One byte more than an integer has is enough for an overflow.
+        var bytes = value.Bytes.TrimStart((byte)0).ToArray().Take(sizeof(long) + 1);
+        return string.Concat(bytes.Select(part => $"{part:B8}"));
     }
 
     /// <summary>

@@ -1,4 +1,3 @@
-using System.Buffers;
 using TiKvActors.Coprocessor.Patterns;
 using TiKvActors.Coprocessor.Types;
 
@@ -116,7 +115,7 @@ internal sealed class RegexpFunctions
         var matches = matcher.FindAll(text);
         if (occurrence != 0)
             matches = matches.Skip(IndexOf(occurrence)).Take(1);
-        var output = new ArrayBufferWriter<byte>();
+        var output = new ValueBuilder(values[0].Bytes.Length, _context);
         output.Write(values[0].Bytes[..^text.Length]);
         var copied = Index.Start;
         foreach (var match in matches)
@@ -127,11 +126,11 @@ internal sealed class RegexpFunctions
         }
 
         output.Write(text.Span[copied..]);
-        return output.WrittenMemory;
+        return output.Value;
     }
 
     private void WriteReplacement(
-        ArrayBufferWriter<byte> output,
+        ValueBuilder output,
         ReadOnlySpan<byte> replacement,
         ReadOnlySpan<byte> text,
         PatternMatcher matcher
@@ -142,7 +141,7 @@ internal sealed class RegexpFunctions
         {
             if (replacement[i] != '\\')
             {
-                output.WriteByte(replacement[i]);
+                output.Write(replacement[i]);
                 continue;
             }
 
@@ -151,14 +150,13 @@ internal sealed class RegexpFunctions
                 return;
             if (!char.IsAsciiDigit((char)replacement[i]))
             {
-                output.WriteByte(replacement[i]);
+                output.Write(replacement[i]);
                 continue;
             }
 
             // TiDB and TiKV also fail for a group that took no part in the match. MySQL inserts nothing.
             var group = matcher.FindGroup(replacement[i] - '0')
                 ?? throw PatternReader.Invalid("Substitution number is out of range");
-            _context.Spend(text[group].Length);
             output.Write(text[group]);
         }
     }
@@ -196,10 +194,12 @@ internal sealed class RegexpFunctions
         var flags = ReadFlags(values[^1].Bytes);
         if (_last is { } last && last.Flags == flags && text.SequenceEqual(last.Text))
             return last.Matcher;
+        var mark = _context.Budget.Bytes;
         var matcher = new PatternMatcher(new PatternProgram(text, flags, _groups, _context), _context);
+        _context.Budget.ReleaseSince(mark);
         if (_last is { } replaced)
-            _context.KeptBytes -= replaced.Text.Length + replaced.Matcher.MemoryBytes;
-        _context.KeptBytes += text.Length + matcher.MemoryBytes;
+            _context.Budget.Keep(-(replaced.Text.Length + replaced.Matcher.MemoryBytes));
+        _context.Budget.Keep(text.Length + matcher.MemoryBytes);
         _last = (text.ToArray(), flags, matcher);
         return matcher;
     }

@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Buffers.Binary;
 using System.IO.Hashing;
 using System.Security.Cryptography;
@@ -28,7 +27,7 @@ internal static class StringFunctions
         );
         table.Add("Replace", call =>
             call.Map(DatumKind.String, DatumKind.String, DatumKind.String, (s, from, to) =>
-                Replace(s.Bytes, from.Bytes, to.Bytes, call.EvalContext)
+                Replace(s, from.Bytes, to.Bytes, call.EvalContext)
             )
         );
         table.Add("Elt", Elt);
@@ -38,25 +37,34 @@ internal static class StringFunctions
         );
         table.Add("UUID", call => _ => call.EvalContext.Uuids.Next());
         table.Add("HexIntArg", DatumKind.Int, n => $"{n.Bits:X}");
-        table.Add("HexStrArg", call => ReadAll(call, s => Convert.ToHexString(s.Bytes)));
+        table.Add("HexStrArg", call => ReadAll(call, s => Hex(s.Bytes, call.EvalContext)));
         table.Add("CRC32", call => ReadAll(call, s => (long)Crc32.HashToUInt32(s.Bytes)));
         table.Add("MD5", call => ReadAll(call, s => Convert.ToHexStringLower(MD5.HashData(s.Bytes))));
         table.Add("SHA1", call => ReadAll(call, s => Convert.ToHexStringLower(SHA1.HashData(s.Bytes))));
         foreach (var (suffix, isText) in new[] { ("", false), ("UTF8", true) })
         {
-            table.Add($"CharLength{suffix}", DatumKind.String, s => LengthOf(s, isText));
-            table.Add($"Reverse{suffix}", call => ReadAll(call, s => Reverse(s, isText)));
+            table.Add($"CharLength{suffix}", call =>
+                call.Map(DatumKind.String, s => LengthOf(s, isText, call.EvalContext))
+            );
+            table.Add($"Reverse{suffix}", call => ReadAll(call, s => Reverse(s, isText, call.EvalContext)));
             table.Add($"Right{suffix}", call =>
                 call.Map(DatumKind.String, DatumKind.Int, (s, count) =>
-                    Substring(s, isText, -Math.Clamp(count.Bits, 0, LengthOf(s, isText)))
+                    Substring(
+                        s,
+                        isText,
+                        call.EvalContext,
+                        -Math.Clamp(count.Bits, 0, LengthOf(s, isText, call.EvalContext))
+                    )
                 )
             );
             table.Add($"Substring2Args{suffix}", call =>
-                call.Map(DatumKind.String, DatumKind.Int, (s, from) => Substring(s, isText, from.Bits))
+                call.Map(DatumKind.String, DatumKind.Int, (s, from) =>
+                    Substring(s, isText, call.EvalContext, from.Bits)
+                )
             );
             table.Add($"Substring3Args{suffix}", call =>
                 call.Map(DatumKind.String, DatumKind.Int, DatumKind.Int, (s, from, count) =>
-                    Substring(s, isText, from.Bits, count.Bits)
+                    Substring(s, isText, call.EvalContext, from.Bits, count.Bits)
                 )
             );
         }
@@ -75,7 +83,12 @@ internal static class StringFunctions
         var collation = Collation.Of(call.Type.CollationId);
         var escape = call[2].Constant?.Bits
             ?? throw UnsupportedRequestException.Malformed("the escape character is no constant");
-        var parse = call.Parser(1, pattern => new LikePattern(pattern.Bytes, (byte)escape, collation));
+        var parse = call.Parser(1, pattern => new LikePattern(
+            pattern.Bytes,
+            (byte)escape,
+            collation,
+            call.EvalContext
+        ));
         return call.Map(DatumKind.String, DatumKind.String, (text, pattern) =>
             parse(pattern).Matches(text.Bytes, call.EvalContext)
         );
@@ -84,7 +97,7 @@ internal static class StringFunctions
     private static Evaluator ChangeCase(FunctionCall call, Func<Rune, Rune> change)
     {
         var isGbk = Collation.IsGbk(call[0].Type.CollationId);
-        return ReadAll(call, text => Utf8Text.Map(text.Bytes, ChangeOld));
+        return call.Map(DatumKind.String, text => Utf8Text.Map(text.Bytes, ChangeOld, call.EvalContext));
 
         Rune ChangeOld(Rune rune)
         {
@@ -125,39 +138,65 @@ internal static class StringFunctions
         row =>
         {
             var between = separator?.Invoke(row) ?? "";
-            var output = new ArrayBufferWriter<byte>();
+            var texts = new Datum[parts.Length];
             var count = 0;
             foreach (var part in parts)
             {
-                if (part(row) is not { IsNull: false } text || between.IsNull)
-                    continue;
-                context.Spend(between.Bytes.Length + text.Bytes.Length);
-                if (count > 0)
-                    output.Write(between.Bytes);
-                count++;
-                output.Write(text.Bytes);
+                if (part(row) is { IsNull: false } text)
+                    texts[count++] = text;
             }
 
-            return between.IsNull || (separator is null && count < parts.Length) ? Datum.Null : output.WrittenMemory;
+            if (between.IsNull || (separator is null && count < parts.Length))
+                return Datum.Null;
+            return Join(texts.AsSpan(0, count), between.Bytes, context);
         };
 
-    private static Datum Replace(
-        ReadOnlySpan<byte> text,
-        ReadOnlySpan<byte> from,
-        ReadOnlySpan<byte> to,
-        EvalContext context
-    )
+    private static byte[] Join(ReadOnlySpan<Datum> texts, ReadOnlySpan<byte> separator, EvalContext context)
     {
-        context.Spend(text.Length + (long)text.Count(from) * to.Length);
-        var output = new ArrayBufferWriter<byte>();
-        for (; !from.IsEmpty && text.IndexOf(from) is >= 0 and var found; text = text[(found + from.Length)..])
+        var length = Math.Max(texts.Length - 1L, 0) * separator.Length;
+        foreach (var text in texts)
+            length += text.Bytes.Length;
+        context.Allocate(length);
+        var joined = new byte[length];
+        var rest = joined.AsSpan();
+        for (var i = 0; i < texts.Length; i++)
         {
+            var before = i == 0 ? [] : separator;
+            var text = texts[i].Bytes;
+            before.CopyTo(rest);
+            text.CopyTo(rest[before.Length..]);
+            rest = rest[(before.Length + text.Length)..];
+        }
+
+        return joined;
+    }
+
+    private static Datum Replace(Datum value, ReadOnlySpan<byte> from, ReadOnlySpan<byte> to, EvalContext context)
+    {
+        var text = value.Bytes;
+        if (from.IsEmpty || from.Length > text.Length)
+            return value.Memory;
+        context.Spend(text.Length / 2);
+        var search = new SubstringSearch(from, context);
+        var output = new ValueBuilder(text.Length, context);
+        for (var found = search.IndexIn(text); found >= 0; found = search.IndexIn(text))
+        {
+            context.Spend(2);
             output.Write(text[..found]);
             output.Write(to);
+            text = text[(found + from.Length)..];
         }
 
         output.Write(text);
-        return output.WrittenMemory;
+        return output.Value;
+    }
+
+    private static byte[] Hex(ReadOnlySpan<byte> bytes, EvalContext context)
+    {
+        context.Allocate(2L * bytes.Length);
+        var digits = new byte[2 * bytes.Length];
+        Convert.TryToHexString(bytes, digits, out _);
+        return digits;
     }
 
     private static Evaluator Elt(FunctionCall call)
@@ -183,7 +222,7 @@ internal static class StringFunctions
         if (count > MaxSpaces)
             return Datum.Null;
         var length = (int)Math.Max(count, 0);
-        context.Spend(length);
+        context.Allocate(length);
         var spaces = new byte[length];
         Array.Fill(spaces, (byte)' ');
         return spaces;
@@ -201,11 +240,18 @@ internal static class StringFunctions
         return 0;
     }
 
-    private static int LengthOf(Datum value, bool isText) => isText ? Utf8Text.Count(value.Bytes) : value.Bytes.Length;
-
-    private static byte[] Reverse(Datum value, bool isText)
+    private static int LengthOf(Datum value, bool isText, EvalContext context)
     {
-        var rest = isText ? Utf8Text.Repair(value.Memory).Span : value.Bytes;
+        if (!isText)
+            return value.Bytes.Length;
+        context.Spend(value.Bytes.Length / 2);
+        return Utf8Text.Count(value.Bytes);
+    }
+
+    private static byte[] Reverse(Datum value, bool isText, EvalContext context)
+    {
+        var rest = isText ? Utf8Text.Repair(value.Memory, context).Span : value.Bytes;
+        context.Allocate(rest.Length);
         var reversed = new byte[rest.Length];
         for (int size; !rest.IsEmpty; rest = rest[size..])
         {
@@ -218,15 +264,24 @@ internal static class StringFunctions
 
     /// <param name="position">Counts from 1, or from the end if it is negative.</param>
     /// <param name="count">TiDB and TiKV read an unsigned count of 2^63 or more as negative. MySQL doesn't.</param>
-    private static Datum Substring(Datum value, bool isText, long position, long count = int.MaxValue)
+    private static Datum Substring(
+        Datum value,
+        bool isText,
+        EvalContext context,
+        long position,
+        long count = int.MaxValue
+    )
     {
-        var length = LengthOf(value, isText);
+        var length = LengthOf(value, isText, context);
         var start = position < 0 ? length + position : position - 1;
         if (start < 0 || start >= length || count <= 0)
             return "";
         var end = start + Math.Min(count, length - start);
         return isText
-            ? Utf8Text.Repair(value.Memory[Utf8Text.OffsetOf(value.Bytes, start)..Utf8Text.OffsetOf(value.Bytes, end)])
+            ? Utf8Text.Repair(
+                value.Memory[Utf8Text.OffsetOf(value.Bytes, start)..Utf8Text.OffsetOf(value.Bytes, end)],
+                context
+            )
             : value.Memory[(int)start..(int)end];
     }
 }

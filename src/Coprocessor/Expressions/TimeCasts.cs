@@ -30,12 +30,12 @@ internal sealed class TimeCasts(FunctionCall call)
         table.Add("CastDurationAsInt", call => call.Map(DatumKind.Duration, new TimeCasts(call).DurationAsInteger));
     }
 
-    private static string TextOf(Datum value) =>
+    private string TextOf(Datum value) =>
         value.Kind switch
         {
             DatumKind.Real => NumberText.FormatPlain(value.Real),
-            DatumKind.Json => ((Datum)JsonText.Unquote(value.Json.Bytes)).ToString(),
-            _ => value.ToString(),
+            DatumKind.Json => _context.TextOf(JsonText.Unquote(value.Json.Bytes, _context)),
+            _ => _context.TextOf(value),
         };
 
     private static SqlTime TimeIn(Json json) =>
@@ -63,9 +63,9 @@ internal sealed class TimeCasts(FunctionCall call)
     private Datum Fit(SqlTime? time, int fsp, Datum original)
     {
         if (time is not { Year: <= SqlCalendar.MaxYear } valid)
-            return _context.RejectTime(original.ToString());
+            return _context.RejectTime(_context.Quote(original));
         if (_to.Code == ColumnType.Timestamp && !SqlCalendar.IsTimestamp(valid, _context.Zone))
-            return _context.RejectTime(original.ToString());
+            return _context.RejectTime(_context.Quote(original));
         return _to.Code == ColumnType.Date ? valid.Date : valid.As(_to.Code, fsp);
     }
 
@@ -91,7 +91,7 @@ internal sealed class TimeCasts(FunctionCall call)
 
     private Datum FromText(Datum text)
     {
-        var time = TimeParser.Parse(text.ToString(), _to.Fsp, _context);
+        var time = TimeParser.Parse(TextOf(text), _to.Fsp, _context);
         return Fit(time is { IsZero: true } ? null : time, _to.Fsp, text);
     }
 
@@ -120,7 +120,7 @@ internal sealed class TimeCasts(FunctionCall call)
             JsonType.DateTime or JsonType.Timestamp => Fit(TimeIn(json), _to.Fsp, json),
             JsonType.Duration => FromDuration(new SqlDuration(json.Bits)),
             JsonType.String => Fit(TimeParser.Parse(TextOf(json), _to.Fsp, _context), _to.Fsp, json),
-            _ => _context.RejectTime(JsonText.Format(json)),
+            _ => _context.RejectTime(_context.Quote(json)),
         };
 
     private Datum AsDuration(Datum value) =>
@@ -151,7 +151,7 @@ internal sealed class TimeCasts(FunctionCall call)
             JsonType.Duration => new SqlDuration(json.Bits),
             // For an invalid text TiDB returns 00:00:00. MySQL and TiKV return NULL.
             JsonType.String => ParseDuration(TextOf(json), acceptsInexact: true),
-            _ => RejectDuration(JsonText.Format(json)),
+            _ => RejectDuration(_context.Quote(json)),
         };
 
     private Datum ParseDuration(string text, bool acceptsInexact)

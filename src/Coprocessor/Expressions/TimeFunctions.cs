@@ -127,8 +127,10 @@ internal static class TimeFunctions
             return format;
         if (time is { IsZero: true, Fsp: 0 } || !IsDay(time, context))
             return Datum.Null;
-        context.Spend(8L * format.Bytes.Length);
-        return Format(time, Encoding.UTF8.GetString(Utf8Text.Repair(format.Memory).Span));
+        // The two bytes of %r become eleven characters, which are copied twice.
+        context.Spend(32L * format.Bytes.Length);
+        context.Allocate(32L * format.Bytes.Length);
+        return Format(time, Encoding.UTF8.GetString(Utf8Text.Repair(format.Memory, context).Span));
     }
 
     private static string Format(SqlTime time, string format)

@@ -28,8 +28,9 @@ internal static class VectorFunctions
     /// <summary>Returns a string such as <c>[1,2.5]</c>.</summary>
     public static string Format(Datum vector, EvalContext context)
     {
-        // An element of four bytes can have 48 characters.
+        // An element of four bytes can have 48 characters, which are copied twice.
         context.Spend(12L * vector.Bytes.Length);
+        context.Allocate(64L * vector.Bytes.Length);
         return $"[{string.Join(',', ElementsOf(vector).ToArray().Select(NumberText.FormatPlain))}]";
     }
 

@@ -14,10 +14,12 @@ namespace TiKvActors.Coprocessor.Jobs;
 /// </summary>
 internal sealed class AnalyzeTableHandler : CoprocessorHandler
 {
+    private const int ColumnStatsBytes = 512;
+
     private readonly AnalyzeColumnsReq _request;
     private readonly Random _random;
     private readonly TableDecoder _decoder;
-    private readonly EvalContext _context = new(new DAGRequest());
+    private readonly EvalContext _context;
     private readonly ColumnStats[] _columnStats;
 
     /// <summary>The sampled rows. If their number is limited, those with the greatest random weights stay.</summary>
@@ -29,11 +31,13 @@ internal sealed class AnalyzeTableHandler : CoprocessorHandler
     private long _rows;
     private long _sampleBytes;
 
-    public AnalyzeTableHandler(AnalyzeColumnsReq request, Random random)
+    public AnalyzeTableHandler(AnalyzeColumnsReq request, Random random, RowBudget budget)
     {
+        budget.Keep((long)ColumnStatsBytes * (request.ColumnsInfo.Count + request.ColumnGroups.Count));
+        _context = new EvalContext(new DAGRequest(), budget);
         _request = request;
         _random = random;
-        _decoder = new TableDecoder(request.ColumnsInfo, request.PrimaryColumnIds);
+        _decoder = new TableDecoder(request.ColumnsInfo, request.PrimaryColumnIds, _context);
         _columns = new (int, int, ulong)[request.ColumnsInfo.Count];
         var groups = _columns
             .Select((_, i) => new long[] { i })
@@ -44,7 +48,10 @@ internal sealed class AnalyzeTableHandler : CoprocessorHandler
     }
 
     public override long MemoryBytes =>
-        _sampleBytes + _encoded.Capacity + _columnStats.Sum(stats => stats.Distinct.MemoryBytes);
+        _context.Budget.KeptBytes
+        + _sampleBytes
+        + _encoded.Capacity
+        + _columnStats.Sum(stats => stats.Distinct.MemoryBytes);
 
     public override bool Add(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value)
     {
@@ -67,6 +74,8 @@ internal sealed class AnalyzeTableHandler : CoprocessorHandler
         return true;
     }
 
+    public override void ForgetRow() => _decoder.ForgetRow();
+
     public override ByteString Finish(TimeSpan elapsed) =>
         new AnalyzeColumnsResp
         {
@@ -84,12 +93,13 @@ internal sealed class AnalyzeTableHandler : CoprocessorHandler
 
     private void Encode(Datum[] row)
     {
-        _context.BeginRow();
         _encoded.ResetWrittenCount();
         for (var i = 0; i < row.Length; i++)
         {
             var type = _decoder.Types[i];
             var start = _encoded.WrittenCount;
+            // The value is copied twice, and its sort key is usually twice as long.
+            _context.Allocate(4L * row[i].Size);
             _context.Spend(row[i].Size);
             DatumCodec.Write(_encoded, row[i], type, _context);
             var datum = _encoded.WrittenSpan[start..];

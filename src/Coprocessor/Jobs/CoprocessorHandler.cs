@@ -32,9 +32,6 @@ internal abstract class CoprocessorHandler
     /// <summary>The number of rows that are in the result so far.</summary>
     public virtual long ResultRows => 0;
 
-    /// <summary>True if the last pair has taken so much work that the caller should check its time.</summary>
-    public virtual bool WasLastPairCostly => false;
-
     /// <summary>The job's approximate memory usage.</summary>
     public abstract long MemoryBytes { get; }
 
@@ -64,9 +61,18 @@ internal abstract class CoprocessorHandler
     /// <param name="seed">Decides which rows are sampled for statistics.</param>
     /// <param name="now">The time for SYSDATE, and the date for a TIME that becomes a date-time.</param>
     /// <param name="nonce">A random number that makes the UUIDs of this request unique.</param>
+    /// <param name="budget">The caller begins a row before each <see cref="Add"/> and <see cref="Drain"/>.</param>
     /// <exception cref="SqlException">A constant fails the statement.</exception>
-    public static CoprocessorHandler Create(long type, ByteString data, int seed, DateTimeOffset now, long nonce)
+    public static CoprocessorHandler Create(
+        long type,
+        ByteString data,
+        int seed,
+        DateTimeOffset now,
+        long nonce,
+        RowBudget budget
+    )
     {
+        budget.BeginPlan(data.Length);
         try
         {
             using var input = CodedInputStream.CreateWithLimits(
@@ -79,7 +85,8 @@ internal abstract class CoprocessorHandler
                 DagType => new DagHandler(
                     DAGRequest.Parser.WithDiscardUnknownFields(true).ParseFrom(input),
                     now,
-                    nonce
+                    nonce,
+                    budget
                 ),
                 ChecksumType => new ChecksumHandler(
                     ChecksumRequest.Parser.WithDiscardUnknownFields(true).ParseFrom(input)
@@ -88,7 +95,8 @@ internal abstract class CoprocessorHandler
                 {
                     { Tp: Tipb.AnalyzeType.TypeFullSampling, ColReq: { } columns } => new AnalyzeTableHandler(
                         columns,
-                        new Random(seed)
+                        new Random(seed),
+                        budget
                     ),
                     { Tp: Tipb.AnalyzeType.TypeIndex, IdxReq: { } index } => new AnalyzeIndexHandler(index),
                     _ => throw new UnsupportedRequestException(
@@ -117,10 +125,13 @@ internal abstract class CoprocessorHandler
     /// <exception cref="SqlException">The statement fails.</exception>
     public abstract bool Add(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value);
 
-    /// <summary>After the last pair, moves one row that the job has buffered into the result.</summary>
-    /// <returns>False if there was none.</returns>
+    /// <summary>After the last pair, moves at most one row that the job has buffered into the result.</summary>
+    /// <returns>False if none is left.</returns>
     /// <exception cref="SqlException">The statement fails.</exception>
     public virtual bool Drain() => false;
+
+    /// <summary>Drops the last row's values before a pause, because <see cref="MemoryBytes"/> omits them.</summary>
+    public virtual void ForgetRow() { }
 
     /// <summary>Returns the response's data, once the job is drained.</summary>
     /// <param name="elapsed">The time that the work has taken.</param>

@@ -22,30 +22,31 @@ internal sealed class DagHandler : CoprocessorHandler
     /// <summary>One for each executor.</summary>
     private readonly List<RowExecutor> _stages;
     private readonly OutputExecutor _output;
-    private IEnumerator<(RowExecutor RowExecutor, Datum[] Row)>? _heldBack;
+    private IEnumerator<(RowExecutor RowExecutor, Datum[]? Row)>? _heldBack;
 
-    public DagHandler(DAGRequest request, DateTimeOffset now, long nonce)
+    public DagHandler(DAGRequest request, DateTimeOffset now, long nonce, RowBudget budget)
     {
         _request = request;
-        _context = new EvalContext(request) { StartedAt = now, Nonce = nonce };
+        _context = new EvalContext(request, budget) { StartedAt = now, Nonce = nonce };
         (_decoder, IsDescending) = request.Executors switch
         {
             { Count: > MaxExecutors } => throw UnsupportedRequestException.Malformed(
                 $"the plan has more than {MaxExecutors} executors"
             ),
             [{ TblScan: { } table }, ..] => (
-                (RowDecoder)new TableDecoder(table.Columns, table.PrimaryColumnIds),
+                (RowDecoder)new TableDecoder(table.Columns, table.PrimaryColumnIds, _context),
                 table.Desc
             ),
-            [{ IdxScan: { } index }, ..] => (new IndexDecoder(index.Columns), index.Desc),
+            [{ IdxScan: { } index }, ..] => (new IndexDecoder(index.Columns, _context), index.Desc),
             _ => throw UnsupportedRequestException.Malformed("the plan does not begin with a scan"),
         };
         _stages = [new RowExecutor(_decoder.Types, _context)];
         foreach (var executor in request.Executors.Skip(1))
             _stages.Add(_stages[^1].Next = Compile(executor, _stages[^1].Types));
+        budget.Keep((long)OutputExecutor.ColumnBytes * request.OutputOffsets.Count);
         _stages[^1].Next = _output = new OutputExecutor(_stages[^1].Types, request.OutputOffsets, Encoding, _context);
         if (_decoder is TableDecoder rows && _stages is [_, SelectionExecutor filter, ..])
-            filter.CompleteRow = rows.DeferAllBut(request.Executors[1].Selection.Conditions.SelectMany(ColumnsOf));
+            filter.CompleteRow = rows.DeferAllBut(ColumnsOf(request.Executors[1].Selection.Conditions));
     }
 
     public override bool IsDescending { get; }
@@ -59,13 +60,11 @@ internal sealed class DagHandler : CoprocessorHandler
 
     public override long ResultRows => _output.ProducedRows;
 
-    public override bool WasLastPairCostly => _context.IsRowCostly;
-
     public override long MemoryBytes
     {
         get
         {
-            var bytes = _context.KeptBytes;
+            var bytes = _context.Budget.KeptBytes;
             for (var stage = _stages[0]; stage is not null; stage = stage.Next)
                 bytes += stage.MemoryBytes;
             return bytes;
@@ -77,20 +76,24 @@ internal sealed class DagHandler : CoprocessorHandler
             ? EncodeType.TypeChunk
             : EncodeType.TypeDefault;
 
-    public override bool Add(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value)
-    {
-        _context.BeginRow();
-        return _stages[0].Produce(_decoder.Decode(key, value));
-    }
+    public override bool Add(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value) =>
+        _stages[0].Produce(_decoder.Decode(key, value));
 
     public override bool Drain()
     {
         _heldBack ??= _stages.SelectMany(stage => stage.Drain(), (stage, row) => (stage, row)).GetEnumerator();
         if (!_heldBack.MoveNext())
             return false;
-        _context.BeginRow();
-        _heldBack.Current.RowExecutor.Produce(_heldBack.Current.Row);
+        if (_heldBack.Current is (var executor, { } drained))
+            executor.Produce(drained);
         return true;
+    }
+
+    public override void ForgetRow()
+    {
+        _decoder.ForgetRow();
+        foreach (var stage in _stages)
+            stage.ForgetRow();
     }
 
     public override ByteString Finish(TimeSpan elapsed)
@@ -113,13 +116,19 @@ internal sealed class DagHandler : CoprocessorHandler
         }.ToByteString();
     }
 
-    private static int[] ColumnsOf(Expr expr) =>
-        expr.Tp switch
+    private static IEnumerable<int> ColumnsOf(IEnumerable<Expr> expressions)
+    {
+        var pending = new Stack<Expr>(expressions);
+        while (pending.TryPop(out var expr))
         {
-            ExprType.ColumnRef => [(int)new ByteReader(expr.Val.Memory).ReadSortable()],
-            ExprType.ScalarFunc => [.. expr.Children.SelectMany(ColumnsOf).Distinct()],
-            _ => [],
-        };
+            if (expr.Tp == ExprType.ColumnRef)
+                yield return (int)new ByteReader(expr.Val.Memory).ReadSortable();
+            if (expr.Tp != ExprType.ScalarFunc)
+                continue;
+            foreach (var child in expr.Children)
+                pending.Push(child);
+        }
+    }
 
     private RowExecutor Compile(Executor executor, SqlType[] input)
     {

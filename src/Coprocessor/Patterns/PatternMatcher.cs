@@ -39,7 +39,7 @@ internal sealed class PatternMatcher
     {
         var states = program.Code.Length;
         var ownBytes = (long)states * sizeof(int) * (2 * (program.Slots + 2) + 2);
-        context.Spend(ownBytes);
+        context.Allocate(ownBytes);
         MemoryBytes = program.MemoryBytes + ownBytes;
         _program = program;
         _context = context;

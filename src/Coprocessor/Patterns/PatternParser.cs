@@ -56,7 +56,7 @@ internal sealed partial class PatternParser
         EvalContext context
     )
     {
-        context.Spend(BytesPerCharacter * (long)pattern.Length);
+        context.Allocate(BytesPerCharacter * (long)pattern.Length);
         if (!System.Text.Unicode.Utf8.IsValid(pattern))
             throw PatternReader.Invalid("invalid UTF-8");
         var reader = new PatternReader(Encoding.UTF8.GetString(pattern), context);

@@ -86,7 +86,7 @@ internal sealed class PatternProgram
     /// <returns>The index of the node's first instruction.</returns>
     private int Compile(PatternNode node, int next)
     {
-        _context.Spend(4 * InstructionBytes);
+        _context.Allocate(4 * InstructionBytes);
         switch (node)
         {
             case Character character:

@@ -8,8 +8,8 @@ namespace TiKvActors.Coprocessor.Patterns;
 /// </summary>
 internal sealed class PatternReader(string pattern, EvalContext context)
 {
-    /// <summary>The work of copying and sorting one range of a set.</summary>
-    private const int RangeWork = 64;
+    /// <summary>The memory of one range of a set, with the copies that sorting and merging make.</summary>
+    private const int RangeBytes = 64;
 
     private int _position;
 
@@ -63,11 +63,11 @@ internal sealed class PatternReader(string pattern, EvalContext context)
     /// <summary>Adds the other cases first, so that a negated set lacks all cases of its letters.</summary>
     private CharacterSet Adjust(CharacterSet set, bool ignoresCase, bool isNegated)
     {
-        context.Spend(RangeWork * (long)set.Ranges.Length);
+        context.Allocate(RangeBytes * (long)set.Ranges.Length);
         if (ignoresCase)
         {
             var ranges = CaseFolding.WithOtherCases(set);
-            context.Spend(RangeWork * (long)ranges.Length);
+            context.Allocate(RangeBytes * (long)ranges.Length);
             set = new CharacterSet(ranges);
         }
 

@@ -75,12 +75,21 @@ internal readonly struct Datum
 
     /// <summary>The approximate memory usage of the result of <see cref="Detach"/>.</summary>
     public int Size =>
+        Kind switch
+        {
+            DatumKind.String or DatumKind.Vector => 48 + (int)_bits,
+            DatumKind.Json => 128 + Json.Data.Length,
+            DatumKind.Decimal => 128,
+            _ => 24,
+        };
+
+    /// <summary>The memory that the value keeps alive. A part of a string or of a document keeps all of it.</summary>
+    public int RetainedBytes =>
         _reference switch
         {
-            null => 24,
-            byte[] => 48 + (int)_bits,
-            Json json => 128 + json.Data.Length,
-            _ => 128,
+            byte[] bytes => 48 + bytes.Length,
+            Json json => json.RetainedBytes,
+            _ => Size,
         };
 
     public static implicit operator Datum(long value) => new(DatumKind.Int, value);
@@ -110,21 +119,34 @@ internal readonly struct Datum
     public static Datum OfVector(ReadOnlyMemory<byte> floats) => OfMemory(DatumKind.Vector, floats);
 
     /// <summary>Returns the order of values of one kind. It doesn't accept NULL.</summary>
-    public static Comparison<Datum> OrderOf(DatumKind kind, int collationId) =>
+    public static Comparison<Datum> OrderOf(DatumKind kind, int collationId, EvalContext context) =>
         kind switch
         {
             DatumKind.Int => (a, b) => a.Integer.CompareTo(b.Integer),
             DatumKind.Real => (a, b) => a.Real.CompareTo(b.Real),
             DatumKind.Decimal => (a, b) => a.Decimal.CompareTo(b.Decimal),
-            DatumKind.String => OrderOf(Collation.Of(collationId)),
+            DatumKind.String => OrderOf(Collation.Of(collationId), context),
             DatumKind.Time => (a, b) => a.Time.CompareTo(b.Time),
             DatumKind.Duration => (a, b) => a.Duration.Nanoseconds.CompareTo(b.Duration.Nanoseconds),
-            DatumKind.Json => (a, b) => a.Json.CompareTo(b.Json),
+            DatumKind.Json => (a, b) => a.Json.CompareTo(b.Json, context),
             _ => (a, b) =>
-                MemoryMarshal.Cast<byte, float>(a.Bytes).SequenceCompareTo(MemoryMarshal.Cast<byte, float>(b.Bytes)),
+            {
+                context.Spend(Math.Min(a.Size, b.Size) / sizeof(float));
+                return MemoryMarshal
+                    .Cast<byte, float>(a.Bytes)
+                    .SequenceCompareTo(MemoryMarshal.Cast<byte, float>(b.Bytes));
+            },
         };
 
-    private static Comparison<Datum> OrderOf(Collation collation) => (a, b) => collation.Compare(a.Bytes, b.Bytes);
+    private static Comparison<Datum> OrderOf(Collation collation, EvalContext context) =>
+        (a, b) =>
+        {
+            var left = a.Bytes;
+            var right = b.Bytes;
+            // Trailing spaces and characters without weight can make a collation read all of the longer string.
+            context.Spend(1 + Math.Max(left.Length, right.Length) / 4);
+            return collation.Compare(left, right);
+        };
 
     /// <summary>Reinterprets an integer as signed or unsigned. Other values stay as they are.</summary>
     public Datum WithSign(bool isUnsigned) => new(Kind, _bits, _reference, isUnsigned);
@@ -141,7 +163,7 @@ internal readonly struct Datum
             _ => this,
         };
 
-    /// <summary>Returns the value for a message.</summary>
+    /// <summary>Returns the value as text. For one that can be large, use <see cref="EvalContext.TextOf"/>.</summary>
     public override string ToString() =>
         Kind switch
         {
@@ -150,7 +172,7 @@ internal readonly struct Datum
             DatumKind.Decimal => Decimal.ToString(),
             DatumKind.String => Encoding.UTF8.GetString(Bytes),
             DatumKind.Time => Time.ToString(),
-            DatumKind.Json => JsonText.Format(Json),
+            DatumKind.Json => new EvalContext(new()).TextOf(this),
             _ => Kind.ToString(),
         };
 

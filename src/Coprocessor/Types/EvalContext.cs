@@ -1,3 +1,4 @@
+using System.Text;
 using TiKvActors.Coprocessor.Tipb;
 
 namespace TiKvActors.Coprocessor.Types;
@@ -6,14 +7,16 @@ namespace TiKvActors.Coprocessor.Types;
 /// The evaluation context: the settings of the SQL statement that a plan belongs to, and the warnings that the plan has
 /// raised.
 /// </summary>
-internal sealed class EvalContext(DAGRequest request)
+internal sealed class EvalContext(DAGRequest request, RowBudget? budget = null)
 {
-    private const int QuotedChars = 128;
+    public const int QuotedChars = 128;
+
     private const int MaxWarnings = 64;
-    private const int MaxWorkPerRow = 64 << 20;
+
+    /// <summary>The memory for each byte of a text that is parsed: the text and two parts of it, in UTF-16.</summary>
+    private const int ParsingBytes = 6;
 
     private readonly StatementFlags _flags = (StatementFlags)request.Flags;
-    private long _work;
     private SqlTime? _now;
 
     /// <summary>
@@ -28,6 +31,8 @@ internal sealed class EvalContext(DAGRequest request)
         AllowZeroInDate = 1 << 7,
         WarnOfDivisionByZero = 1 << 8,
     }
+
+    public RowBudget Budget { get; } = budget ?? new();
 
     /// <summary>The first warnings.</summary>
     public List<Error> Warnings { get; } = [];
@@ -58,6 +63,26 @@ internal sealed class EvalContext(DAGRequest request)
 
     /// <summary>Truncates a value for a message.</summary>
     public static string Quote(string value) => value[..Math.Min(value.Length, QuotedChars)];
+
+    /// <inheritdoc cref="Quote(string)"/>
+    public string Quote(Datum value)
+    {
+        const int MaxBytesPerCharacter = 4;
+        if (value.Kind is not (DatumKind.String or DatumKind.Json))
+            return Quote(value.ToString());
+        var text = value.Kind == DatumKind.Json ? JsonText.Format(value.Json, this).Span : value.Bytes;
+        return Quote(Encoding.UTF8.GetString(text[..Math.Min(text.Length, MaxBytesPerCharacter * QuotedChars)]));
+    }
+
+    /// <summary>Returns a value as text, and pays for parsing it as a number, a time or a path.</summary>
+    public string TextOf(Datum value)
+    {
+        if (value.Kind == DatumKind.Json)
+            value = JsonText.Format(value.Json, this);
+        Allocate((long)ParsingBytes * value.Size);
+        Spend(value.Size);
+        return value.ToString();
+    }
 
     public void Warn(SqlErrorCode code, string message)
     {
@@ -102,26 +127,11 @@ internal sealed class EvalContext(DAGRequest request)
         return Datum.Null;
     }
 
-    /// <summary>The memory that functions keep from one row to the next, such as compiled patterns.</summary>
-    public long KeptBytes { get; set; }
+    /// <inheritdoc cref="RowBudget.Spend"/>
+    public void Spend(long steps) => Budget.Spend(steps);
 
-    /// <summary>True if the current row has taken about a millisecond of work, or more.</summary>
-    public bool IsRowCostly => _work > MaxWorkPerRow / 256;
-
-    public void BeginRow() => _work = 0;
-
-    /// <summary>
-    /// Counts bytes that are built or steps that are taken for the current row. A scan can pause only between rows, so
-    /// the work for one row must have a limit.
-    /// </summary>
-    public void Spend(long work)
-    {
-        _work += work;
-        if (_work > MaxWorkPerRow)
-            throw new UnsupportedRequestException(
-                $"the expressions need too much memory or time for one row: {UnsupportedRequestException.LeaveToTidb}"
-            );
-    }
+    /// <inheritdoc cref="RowBudget.Allocate"/>
+    public void Allocate(long bytes) => Budget.Allocate(bytes);
 
     private void WarnOrFail(StatementFlags warns, SqlErrorCode code, string message)
     {

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Buffers.Binary;
+using System.Runtime.InteropServices;
 
 namespace TiKvActors.Coprocessor.Types;
 
@@ -19,8 +20,11 @@ internal enum JsonType : byte
     Duration = 17,
 }
 
+/// <summary>A member of an object, or an element of an array with an empty key.</summary>
+internal readonly record struct JsonMember(ReadOnlyMemory<byte> Key, Json Value);
+
 /// <summary>
-/// A JSON value in TiDB's binary form. Its members are decoded when they are first needed. Numbers are little-endian.
+/// A JSON value in TiDB's binary form. Its members are read in place. Numbers are little-endian.
 /// <code>
 /// object   count(4)  size(4)  [offset(4) length(2) of key]...  [type(1) offset(4) of value]...  sorted keys  values
 /// array    the same without keys. A literal (null 0, true 1, false 2) stands in the place of its offset.
@@ -29,9 +33,15 @@ internal enum JsonType : byte
 /// </code>
 /// </summary>
 /// <param name="level">The number of objects and arrays around the value.</param>
-internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level = 0) : IComparable<Json>
+internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level = 0)
 {
     public const int MaxDepth = 100;
+
+    /// <summary>The work of reading one member.</summary>
+    public const int MemberSteps = 8;
+
+    /// <summary>The memory of an instance and its entry in a collection, without its data.</summary>
+    public const int InstanceBytes = 96;
 
     private const int HeaderBytes = 8;
     private const int KeyEntryBytes = 6;
@@ -53,10 +63,27 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
 
     public bool IsContainer => type is JsonType.Object or JsonType.Array;
 
-    /// <summary>
-    /// The members of an object, or the elements of an array with empty keys. Other values have none.
-    /// </summary>
-    public (ReadOnlyMemory<byte> Key, Json Value)[] Members => field ??= IsContainer ? ReadMembers() : [];
+    /// <summary>The number of members. Only objects and arrays have any.</summary>
+    public int Count
+    {
+        get
+        {
+            if (!IsContainer)
+                return 0;
+            long count = new ByteReader(data).ReadUInt32();
+            return HeaderBytes + count * EntryBytesOf(type) <= data.Length
+                ? (int)count
+                : throw UnsupportedRequestException.Malformed("a JSON value is truncated");
+        }
+    }
+
+    public IEnumerable<JsonMember> Members => IsContainer ? ReadMembers() : [];
+
+    public IEnumerable<Json> Values => Members.Select(member => member.Value);
+
+    /// <inheritdoc cref="Datum.RetainedBytes"/>
+    public int RetainedBytes =>
+        InstanceBytes + (MemoryMarshal.TryGetArray(data, out var part) ? part.Array!.Length : data.Length);
 
     /// <summary>The value of a literal.</summary>
     public bool? Boolean => data.Span[0] == 0 ? null : data.Span[0] == 1;
@@ -153,8 +180,9 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
     }
 
     /// <param name="opaque">The type of a binary string; null for a character string.</param>
-    public static Json OfString(ReadOnlySpan<byte> bytes, ColumnType? opaque = null)
+    public static Json OfString(ReadOnlySpan<byte> bytes, EvalContext context, ColumnType? opaque = null)
     {
+        context.Allocate(bytes.Length);
         var output = new ArrayBufferWriter<byte>(bytes.Length + 16);
         if (opaque is { } code)
             output.WriteByte((byte)code);
@@ -163,100 +191,172 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
         return new Json(opaque is null ? JsonType.String : JsonType.Opaque, output.WrittenMemory);
     }
 
-    /// <param name="keys">The sorted keys of an object; null for an array.</param>
-    public static Json OfMembers(ICollection<Json> values, ICollection<byte[]>? keys = null)
+    /// <param name="elements">Enumerated twice.</param>
+    public static Json OfArray(IEnumerable<Json> elements, EvalContext context) =>
+        OfMembers(JsonType.Array, elements.Select(element => new JsonMember(default, element)), context);
+
+    public static Json OfObject(SortedDictionary<byte[], Json> members, EvalContext context) =>
+        OfMembers(JsonType.Object, members.Select(member => new JsonMember(member.Key, member.Value)), context);
+
+    /// <param name="members">Sorted by their keys. They are enumerated twice: for their size, and to be copied.</param>
+    public static Json OfMembers(JsonType type, IEnumerable<JsonMember> members, EvalContext context)
     {
-        var entries = new ArrayBufferWriter<byte>();
-        var content = new ArrayBufferWriter<byte>();
-        var start = HeaderBytes + values.Count * (ValueEntryBytes + (keys is null ? 0 : KeyEntryBytes));
-        foreach (var key in keys ?? [])
+        var (count, keyBytes, size) = PayFor(type, members, context);
+        var bytes = new byte[size];
+        BinaryPrimitives.WriteInt32LittleEndian(bytes, count);
+        BinaryPrimitives.WriteInt32LittleEndian(bytes.AsSpan(4), size);
+        var keyOffset = HeaderBytes + count * EntryBytesOf(type);
+        var valueOffset = keyOffset + keyBytes;
+        var keyEntries = bytes.AsSpan(HeaderBytes);
+        var valueEntries = bytes.AsSpan(keyOffset - count * ValueEntryBytes);
+        foreach (var (key, value) in members)
         {
-            entries.WriteLittleEndian(start + content.WrittenCount);
-            entries.WriteLittleEndian(
-                key.Length <= ushort.MaxValue
-                    ? (ushort)key.Length
-                    : throw new SqlException(
-                        SqlErrorCode.JsonKeyTooLong,
-                        "A key of a JSON object has more than 65535 bytes"
-                    )
-            );
-            content.Write(key);
+            context.Spend(MemberSteps);
+            if (type == JsonType.Object)
+            {
+                BinaryPrimitives.WriteInt32LittleEndian(keyEntries, keyOffset);
+                BinaryPrimitives.WriteUInt16LittleEndian(keyEntries[4..], (ushort)key.Length);
+                keyEntries = keyEntries[KeyEntryBytes..];
+                key.Span.CopyTo(bytes.AsSpan(keyOffset));
+                keyOffset += key.Length;
+            }
+
+            var isLiteral = value.Type == JsonType.Literal;
+            valueEntries[0] = (byte)value.Type;
+            BinaryPrimitives.WriteInt32LittleEndian(valueEntries[1..], isLiteral ? value.Data.Span[0] : valueOffset);
+            valueEntries = valueEntries[ValueEntryBytes..];
+            if (isLiteral)
+                continue;
+            value.Data.Span.CopyTo(bytes.AsSpan(valueOffset));
+            valueOffset += value.Data.Length;
         }
 
-        foreach (var value in values)
+        return new Json(type, bytes);
+    }
+
+    public Json ValueAt(int index) => ValueAt(index, Count);
+
+    /// <summary>Finds a member of an object by binary search.</summary>
+    /// <returns>Its index or, if there is none, the bitwise complement of the index at which it belongs.</returns>
+    public int IndexOf(ReadOnlySpan<byte> key, EvalContext context)
+    {
+        var low = 0;
+        var high = Count - 1;
+        while (low <= high)
         {
-            entries.WriteByte((byte)value.Type);
-            entries.WriteLittleEndian(
-                value.Type == JsonType.Literal ? value.Data.Span[0] : start + content.WrittenCount
-            );
-            content.Write(value.Type == JsonType.Literal ? [] : value.Data.Span);
+            context.Spend(2 + key.Length / RowBudget.BytesPerStep);
+            var middle = (low + high) / 2;
+            var order = KeyAt(middle).Span.SequenceCompareTo(key);
+            if (order == 0)
+                return middle;
+            if (order < 0)
+                low = middle + 1;
+            else
+                high = middle - 1;
         }
 
-        byte[] bytes = [.. new byte[HeaderBytes], .. entries.WrittenSpan, .. content.WrittenSpan];
-        BinaryPrimitives.WriteInt32LittleEndian(bytes, values.Count);
-        BinaryPrimitives.WriteInt32LittleEndian(bytes.AsSpan(4), bytes.Length);
-        return new Json(keys is null ? JsonType.Array : JsonType.Object, bytes);
+        return ~low;
     }
 
     /// <returns>Null if this is no object, or has no such member.</returns>
-    public Json? Find(ReadOnlyMemory<byte> key) =>
-        type == JsonType.Object ? Array.Find(Members, member => member.Key.Span.SequenceEqual(key.Span)).Value : null;
+    public Json? Find(ReadOnlySpan<byte> key, EvalContext context) =>
+        type == JsonType.Object && IndexOf(key, context) is >= 0 and var index ? ValueAt(index) : null;
 
-    public int CompareTo(Json? other) =>
-        Category.Rank != other!.Category.Rank
-            ? Category.Rank - other.Category.Rank
-            : type switch
-            {
-                JsonType.Literal => Nullable.Compare(Boolean, other.Boolean),
-                JsonType.String or JsonType.Opaque => Bytes.Span.SequenceCompareTo(other.Bytes.Span),
-                JsonType.Object when Members.Length != other.Members.Length => Members.Length - other.Members.Length,
-                JsonType.Object or JsonType.Array => Members
-                    .Zip(other.Members, (a, b) =>
-                        a.Key.Span.SequenceCompareTo(b.Key.Span) is not 0 and var keys
-                            ? keys
-                            : a.Value.CompareTo(b.Value)
-                    )
-                    .FirstOrDefault(order => order != 0, Members.Length - other.Members.Length),
-                JsonType.Date or JsonType.DateTime or JsonType.Timestamp => new SqlTime((ulong)Bits).CompareTo(
-                    new SqlTime((ulong)other.Bits)
-                ),
-                not JsonType.Double when other.Type != JsonType.Double => Integer.CompareTo(other.Integer),
-                _ => type != other.Type && Math.Abs(Real - other.Real) < Tolerance ? 0 : Real.CompareTo(other.Real),
-            };
+    public int CompareTo(Json other, EvalContext context)
+    {
+        context.Spend(MemberSteps + Math.Min(data.Length, other.Data.Length) / RowBudget.BytesPerStep);
+        if (Category.Rank != other.Category.Rank)
+            return Category.Rank - other.Category.Rank;
+        return type switch
+        {
+            JsonType.Literal => Nullable.Compare(Boolean, other.Boolean),
+            JsonType.String or JsonType.Opaque => Bytes.Span.SequenceCompareTo(other.Bytes.Span),
+            JsonType.Object when Count != other.Count => Count - other.Count,
+            JsonType.Object or JsonType.Array => CompareMembers(other, context),
+            JsonType.Date or JsonType.DateTime or JsonType.Timestamp => new SqlTime((ulong)Bits).CompareTo(
+                new SqlTime((ulong)other.Bits)
+            ),
+            not JsonType.Double when other.Type != JsonType.Double => Integer.CompareTo(other.Integer),
+            _ => type != other.Type && Math.Abs(Real - other.Real) < Tolerance ? 0 : Real.CompareTo(other.Real),
+        };
+    }
 
-    private (ReadOnlyMemory<byte>, Json)[] ReadMembers()
+    private static int EntryBytesOf(JsonType type) => ValueEntryBytes + (type == JsonType.Object ? KeyEntryBytes : 0);
+
+    /// <summary>Pays for the memory of a container, and returns its layout.</summary>
+    private static (int Count, int KeyBytes, int Size) PayFor(
+        JsonType type,
+        IEnumerable<JsonMember> members,
+        EvalContext context
+    )
+    {
+        var count = 0;
+        var keyBytes = 0;
+        var size = HeaderBytes;
+        foreach (var (key, value) in members)
+        {
+            if (key.Length > ushort.MaxValue)
+                throw new SqlException(SqlErrorCode.JsonKeyTooLong, "A key of a JSON object has more than 65535 bytes");
+            var memberBytes =
+                EntryBytesOf(type) + key.Length + (value.Type == JsonType.Literal ? 0 : value.Data.Length);
+            context.Spend(MemberSteps);
+            context.Allocate(memberBytes);
+            count++;
+            keyBytes += key.Length;
+            size += memberBytes;
+        }
+
+        return (count, keyBytes, size);
+    }
+
+    private int CompareMembers(Json other, EvalContext context)
+    {
+        context.Spend(4 * MemberSteps);
+        foreach (var (a, b) in Members.Zip(other.Members))
+        {
+            var order = a.Key.Span.SequenceCompareTo(b.Key.Span);
+            if (order == 0)
+                order = a.Value.CompareTo(b.Value, context);
+            if (order != 0)
+                return order;
+        }
+
+        return Count - other.Count;
+    }
+
+    private IEnumerable<JsonMember> ReadMembers()
+    {
+        var count = Count;
+        long size = HeaderBytes + count * EntryBytesOf(type);
+        for (var i = 0; i < count; i++)
+        {
+            var key = type == JsonType.Object ? KeyAt(i) : default;
+            var value = ValueAt(i, count);
+            // Members that overlap would let a few bytes represent a huge document.
+            size += key.Length + (value.Type == JsonType.Literal ? 0 : value.Data.Length);
+            if (size > data.Length)
+                throw UnsupportedRequestException.Malformed("the members of a JSON value overlap");
+            yield return new JsonMember(key, value);
+        }
+    }
+
+    private ReadOnlyMemory<byte> KeyAt(int index)
+    {
+        var entry = new ByteReader(data[(HeaderBytes + index * KeyEntryBytes)..]);
+        return ByteReader.Slice(data, start: entry.ReadUInt32(), length: entry.ReadUInt16());
+    }
+
+    private Json ValueAt(int index, int count)
     {
         // JSON_EXTRACT can put further arrays around a stored document.
         if (level > 2 * MaxDepth)
             throw UnsupportedRequestException.Malformed("a JSON value is nested too deeply");
-        var content = new ByteReader(data);
-        long count = new ByteReader(content.Read(HeaderBytes)).ReadUInt32();
-        var keys = new ByteReader(content.Read(type == JsonType.Object ? count * KeyEntryBytes : 0));
-        var values = new ByteReader(content.Read(count * ValueEntryBytes));
-        var members = new (ReadOnlyMemory<byte> Key, Json Value)[count];
-        for (var i = 0; !keys.IsAtEnd; i++)
-        {
-            SkipTo(keys.ReadUInt32());
-            members[i].Key = content.Read(keys.ReadUInt16());
-        }
-
-        for (var i = 0; i < count; i++)
-        {
-            var member = (JsonType)values.ReadByte();
-            if (member == JsonType.Literal)
-            {
-                members[i].Value = Read(member, values.Read(4));
-                continue;
-            }
-
-            SkipTo(values.ReadUInt32());
-            members[i].Value = Read(member, content.Rest, level + 1);
-            content.Read(members[i].Value.Data.Length);
-        }
-
-        return members;
-
-        // Only forward: members that overlap would let a few bytes represent a huge document.
-        void SkipTo(uint offset) => content.Read(offset - (data.Length - content.Rest.Length));
+        var endOfEntries = HeaderBytes + count * EntryBytesOf(type);
+        var entry = new ByteReader(data[(endOfEntries - (count - index) * ValueEntryBytes)..]);
+        var member = (JsonType)entry.ReadByte();
+        if (member == JsonType.Literal)
+            return Read(member, entry.Rest);
+        long offset = entry.ReadUInt32();
+        return Read(member, ByteReader.Slice(data, offset, data.Length - offset), level + 1);
     }
 }

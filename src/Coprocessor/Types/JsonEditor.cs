@@ -1,26 +1,26 @@
 namespace TiKvActors.Coprocessor.Types;
 
-/// <summary>Builds JSON values from other ones, and charges each container to the request's budget.</summary>
+/// <summary>Builds JSON values from other ones.</summary>
 internal sealed class JsonEditor(EvalContext context)
 {
-    /// <summary>The approximate memory usage of a decoded member.</summary>
-    private const int MemberBytes = 32;
-
-    public Json ArrayOf(ICollection<Json> elements)
+    /// <summary>Pays for an entry of a sorted dictionary, and returns a copy of its key.</summary>
+    public static byte[] CopyKey(ReadOnlySpan<byte> key, EvalContext context)
     {
-        context.Spend(SizeOf(elements));
-        return Json.OfMembers(elements);
-    }
-
-    public Json ObjectOf(SortedDictionary<byte[], Json> members)
-    {
-        context.Spend(SizeOf(members.Values) + members.Keys.Sum(key => (long)key.Length));
-        return Json.OfMembers(members.Values, members.Keys);
+        context.Spend(8 * Json.MemberSteps + key.Length);
+        context.Allocate(Json.InstanceBytes + key.Length);
+        return key.ToArray();
     }
 
     /// <summary>Returns the value if it isn't nested too deeply.</summary>
     /// <exception cref="SqlException">It is.</exception>
     public Json CheckDepth(Json json) => DepthOf(json) <= Json.MaxDepth ? json : throw Json.TooDeep();
+
+    /// <summary>Returns a result, and releases all other memory that was allocated since a mark.</summary>
+    public Json ReleaseSince(long mark, Json result)
+    {
+        context.Budget.ReleaseSince(mark, result.RetainedBytes);
+        return result;
+    }
 
     /// <summary>Replaces the value at a path, if there is one.</summary>
     public Json Replace(Json document, JsonPath path, Json value) => Change(document, path.Legs, _ => value);
@@ -32,15 +32,16 @@ internal sealed class JsonEditor(EvalContext context)
             return document;
         return Change(document, parents, parent =>
         {
-            if (IndexOf(parent, last) >= 0 || IsItself(parent, last))
+            var index = IndexOf(parent, last);
+            if (index >= 0 || IsItself(parent, last))
                 return parent;
             if (last.Key is null)
-                return ArrayOf([.. ElementsOf(parent), value]);
+                return Json.OfArray(ElementsOf(parent).Append(value), context);
             if (parent.Type != JsonType.Object)
                 return parent;
-            var members = MembersOf(parent);
-            members[last.Key] = value;
-            return ObjectOf(members);
+            var added = new JsonMember(last.Key, value);
+            var members = parent.Members.Take(~index).Append(added).Concat(parent.Members.Skip(~index));
+            return Json.OfMembers(JsonType.Object, members, context);
         });
     }
 
@@ -60,7 +61,7 @@ internal sealed class JsonEditor(EvalContext context)
     /// Appends to the array at a path. TiDB and TiKV append the elements of an array one by one. MySQL nests it.
     /// </summary>
     public Json Append(Json document, JsonPath path, Json value) =>
-        Change(document, path.Legs, old => ArrayOf([.. ElementsOf(old), .. ElementsOf(value)]));
+        Change(document, path.Legs, old => Json.OfArray(ElementsOf(old).Concat(ElementsOf(value)), context));
 
     /// <exception cref="SqlException">The path is that of the whole document.</exception>
     public Json Remove(Json document, JsonPath path)
@@ -75,9 +76,7 @@ internal sealed class JsonEditor(EvalContext context)
             var index = IndexOf(parent, last);
             if (index < 0)
                 return parent;
-            var members = parent.Members.ToList();
-            members.RemoveAt(index);
-            return Rebuild(parent, members);
+            return Json.OfMembers(parent.Type, parent.Members.Where((_, i) => i != index), context);
         });
     }
 
@@ -93,7 +92,7 @@ internal sealed class JsonEditor(EvalContext context)
                 parts.Add(document);
         }
 
-        return parts is [var only] ? only : ArrayOf([.. parts.SelectMany(ElementsOf)]);
+        return parts is [var only] ? only : Json.OfArray(parts.SelectMany(ElementsOf), context);
     }
 
     /// <summary>Applies a patch as RFC 7396 describes.</summary>
@@ -101,6 +100,7 @@ internal sealed class JsonEditor(EvalContext context)
     {
         if (patch.Type != JsonType.Object)
             return patch;
+        var mark = context.Budget.Bytes;
         var members = MembersOf(target);
         foreach (var (key, value) in MembersOf(patch))
         {
@@ -110,10 +110,8 @@ internal sealed class JsonEditor(EvalContext context)
                 members[key] = Patch(members.GetValueOrDefault(key, Json.Null), value);
         }
 
-        return ObjectOf(members);
+        return ReleaseSince(mark, Json.OfObject(members, context));
     }
-
-    private static long SizeOf(IEnumerable<Json> values) => values.Sum(value => (long)MemberBytes + value.Data.Length);
 
     /// <summary>
     /// Returns whether a leg is <c>[0]</c> of a value that is no array, and so represents that value.
@@ -122,48 +120,36 @@ internal sealed class JsonEditor(EvalContext context)
         json.Type != JsonType.Array && leg is { Key: null, Index: 0 };
 
     /// <summary>Returns the elements of an array. Any other value counts as an array of itself.</summary>
-    private IEnumerable<Json> ElementsOf(Json json)
-    {
-        if (json.Type != JsonType.Array)
-            return [json];
-        context.Spend(json.Members.Length * (long)sizeof(long));
-        return json.Members.Select(member => member.Value);
-    }
+    private static IEnumerable<Json> ElementsOf(Json json) => json.Type == JsonType.Array ? json.Values : [json];
 
     /// <summary>Returns the members of an object. Other values have none.</summary>
     private SortedDictionary<byte[], Json> MembersOf(Json json)
     {
         var members = new SortedDictionary<byte[], Json>(Json.KeyOrder);
         foreach (var (key, value) in json.Type == JsonType.Object ? json.Members : [])
-        {
-            context.Spend(4 * MemberBytes + key.Length);
-            members[key.ToArray()] = value;
-        }
-
+            members[CopyKey(key.Span, context)] = value;
         return members;
     }
 
     /// <summary>Returns the number of containers around the innermost value.</summary>
     private int DepthOf(Json json)
     {
-        context.Spend(json.Members.Length * (long)MemberBytes);
+        context.Spend(2 * Json.MemberSteps);
         var depth = 0;
         foreach (var (_, value) in json.Members)
             depth = Math.Max(depth, 1 + DepthOf(value));
         return depth;
     }
 
-    /// <returns>The position of the member that a leg names; -1 if none.</returns>
+    /// <returns>The index of a leg's member; negative if none, as for <see cref="Json.IndexOf"/>.</returns>
     private int IndexOf(Json json, JsonPathLeg leg)
     {
         if (json.Type != (leg.Key is null ? JsonType.Array : JsonType.Object))
             return -1;
-        var members = json.Members;
-        context.Spend(members.Length);
         if (leg.Key is not null)
-            return Array.FindIndex(members, member => member.Key.Span.SequenceEqual(leg.Key));
-        var index = leg.Index < 0 ? members.Length + leg.Index : leg.Index;
-        return index >= 0 && index < members.Length ? (int)index : -1;
+            return json.IndexOf(leg.Key, context);
+        var index = leg.Index < 0 ? json.Count + leg.Index : leg.Index;
+        return index >= 0 && index < json.Count ? (int)index : -1;
     }
 
     /// <summary>Changes the value that some legs lead to. If there is none, the result is the same document.</summary>
@@ -177,29 +163,21 @@ internal sealed class JsonEditor(EvalContext context)
         var index = IndexOf(json, legs[0]);
         if (index < 0)
             return json;
-        var (key, old) = json.Members[index];
+        var mark = context.Budget.Bytes;
+        var old = json.ValueAt(index);
         var changed = Change(old, legs[1..], change);
         if (changed == old)
             return json;
-        var members = json.Members.ToList();
-        members[index] = (key, changed);
-        return Rebuild(json, members);
-    }
-
-    private Json Rebuild(Json container, List<(ReadOnlyMemory<byte> Key, Json Value)> members)
-    {
-        var values = members.ConvertAll(member => member.Value);
-        if (container.Type == JsonType.Array)
-            return ArrayOf(values);
-        context.Spend(SizeOf(values) + members.Sum(member => (long)member.Key.Length));
-        return Json.OfMembers(values, members.ConvertAll(member => member.Key.ToArray()));
+        var members = json.Members.Select((member, i) => i == index ? member with { Value = changed } : member);
+        return ReleaseSince(mark, Json.OfMembers(json.Type, members, context));
     }
 
     private Json MergeObjects(Json first, Json second)
     {
+        var mark = context.Budget.Bytes;
         var members = MembersOf(first);
         foreach (var (key, value) in MembersOf(second))
             members[key] = members.TryGetValue(key, out var old) ? Merge([old, value]) : value;
-        return ObjectOf(members);
+        return ReleaseSince(mark, Json.OfObject(members, context));
     }
 }

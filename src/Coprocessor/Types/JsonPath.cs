@@ -16,17 +16,25 @@ internal sealed partial class JsonPath
     private const string Space = @"[\x20\t-\r]";
     private const string Position = $"(?<position>[0-9]+|last({Space}*-{Space}*[0-9]+)?)";
 
+    /// <summary>The memory of a parsed step, and the work of parsing it.</summary>
+    private const int StepCost = 256;
+
+    private readonly EvalContext _context;
     private readonly List<Func<Json, IEnumerable<Json>>> _steps = [];
     private readonly List<JsonPathLeg> _legs = [];
+    private bool _canMatchTwice;
 
     /// <exception cref="SqlException">The text is no path.</exception>
-    public JsonPath(string text)
+    public JsonPath(Datum path, EvalContext context)
     {
-        text = Utf8Text.TrimAscii(text);
+        _context = context;
+        var text = Utf8Text.TrimAscii(context.TextOf(path));
         if (!text.StartsWith('$'))
             throw Invalid(1);
         for (var at = 1; at < text.Length; )
         {
+            context.Spend(StepCost);
+            context.Allocate(StepCost);
             var step = Step().Match(text, at);
             _steps.Add((step.Success ? ReadStep(step.Groups) : null) ?? throw Invalid(at + 1));
             at += step.Length;
@@ -48,13 +56,27 @@ internal sealed partial class JsonPath
         );
 
     /// <summary>Returns each matching value once, in the order of the document.</summary>
-    public List<Json> Find(Json document, EvalContext context)
+    public List<Json> Find(Json document)
     {
+        var mark = _context.Budget.Bytes;
         List<Json> found = [document];
         foreach (var step in _steps)
         {
-            context.Spend(HasWildcard ? found.Sum(value => (long)value.Data.Length) : 1);
-            found = [.. HasWildcard ? found.SelectMany(step).Distinct() : found.SelectMany(step)];
+            _context.Spend(2L * Json.MemberSteps * found.Count);
+            var matches = found.SelectMany(step);
+            // Two matches are the same value if their bytes are at the same address.
+            var seen = _canMatchTwice ? new HashSet<ReadOnlyMemory<byte>>() : null;
+            found = [];
+            foreach (var match in matches)
+            {
+                _context.Spend(2 * Json.MemberSteps);
+                if (seen?.Add(match.Data) == false)
+                    continue;
+                _context.Allocate(Json.InstanceBytes);
+                found.Add(match);
+            }
+
+            _context.Budget.ReleaseSince(mark, (long)Json.InstanceBytes * found.Count);
         }
 
         return found;
@@ -66,10 +88,23 @@ internal sealed partial class JsonPath
             $"Invalid JSON path expression. The error is around character position {position}."
         );
 
-    private static IEnumerable<Json> ValuesOf(Json json) => json.Members.Select(member => member.Value);
+    /// <summary>Returns a value and all values in it, in pre-order.</summary>
+    private static IEnumerable<Json> WithDescendants(Json json)
+    {
+        yield return json;
+        var open = new Stack<IEnumerator<JsonMember>>([json.Members.GetEnumerator()]);
+        while (open.TryPeek(out var members))
+        {
+            if (!members.MoveNext())
+            {
+                open.Pop().Dispose();
+                continue;
+            }
 
-    private static IEnumerable<Json> WithDescendants(Json json) =>
-        ValuesOf(json).SelectMany(WithDescendants).Prepend(json);
+            yield return members.Current.Value;
+            open.Push(members.Current.Value.Members.GetEnumerator());
+        }
+    }
 
     /// <returns>The index, negative if it counts from the end; null if it is too large.</returns>
     private static long? ReadPosition(string text)
@@ -89,11 +124,13 @@ internal sealed partial class JsonPath
         // accepts "last".
         if (json.Type != JsonType.Array)
             return first == 0 && last >= -1 ? [json] : [];
-        var count = json.Members.Length;
+        var count = json.Count;
         first = first < 0 ? count + first : first;
         last = last < 0 ? count + last : Math.Min(last, count - 1);
         // A range that begins before the array is empty in TiDB and TiKV. MySQL shortens it.
-        return first < 0 || first > last ? [] : ValuesOf(json).Take((int)first..((int)last + 1));
+        return first < 0 || first > last
+            ? []
+            : Enumerable.Range((int)first, (int)(last - first + 1)).Select(json.ValueAt);
     }
 
     /// <returns>Null if the step is invalid.</returns>
@@ -111,22 +148,24 @@ internal sealed partial class JsonPath
         if (step["key"] is { Success: true, Value: var name })
         {
             var quoted = Encoding.UTF8.GetBytes($"\"{name}\"");
-            if (!JsonText.IsValid(quoted))
+            if (!JsonText.IsValid(quoted, _context))
                 return null;
-            var key = JsonText.Unquote(quoted);
+            var key = JsonText.Unquote(quoted, _context);
             _legs.Add(new JsonPathLeg(key.ToArray()));
-            return json => json.Find(key) is { } member ? [member] : [];
+            return json => json.Find(key.Span, _context) is { } member ? [member] : [];
         }
 
         HasWildcard = true;
+        _canMatchTwice |= step["descendants"].Success;
         var container = step["elements"].Success ? JsonType.Array : JsonType.Object;
-        return step["descendants"].Success ? WithDescendants : json => json.Type == container ? ValuesOf(json) : [];
+        return step["descendants"].Success ? WithDescendants : json => json.Type == container ? json.Values : [];
     }
 
     [GeneratedRegex(
         $$"""
             \G{{Space}}*(
-                \.{{Space}}*(\* | "(?<key>(?>[^"\\]|\\.)*)" | (?<key>[A-Za-z_$\u0080-\uFFFF][0-9A-Za-z_$\u0080-\uFFFF]*))
+                \.{{Space}}*(\* | "(?<key>(?>[^"\\]+|\\.)*)"
+                  | (?<key>[A-Za-z_$\u0080-\uFFFF][0-9A-Za-z_$\u0080-\uFFFF]*))
               | \[{{Space}}*((?<elements>\*) | {{Position}}({{Space}}+to{{Space}}+{{Position}})?){{Space}}*\]
               | (?<descendants>\*\*)(?=[^*]))
             """,

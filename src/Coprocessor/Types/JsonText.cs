@@ -10,15 +10,23 @@ namespace TiKvActors.Coprocessor.Types;
 /// </summary>
 internal static class JsonText
 {
+    /// <summary>The work of throwing and catching an exception.</summary>
+    private const int ExceptionSteps = 2000;
+
+    /// <summary>The memory for each byte of a string while its escapes are resolved.</summary>
+    private const int UnescapingBytes = 3;
+
     private static readonly JsonReaderOptions _options = new() { MaxDepth = 10_000 };
 
-    public static bool IsValid(ReadOnlyMemory<byte> text)
+    public static bool IsValid(ReadOnlyMemory<byte> text, EvalContext context)
     {
+        context.Allocate((long)UnescapingBytes * text.Length);
         try
         {
-            var reader = new Utf8JsonReader(Utf8Text.Repair(text).Span, _options);
+            var reader = new Utf8JsonReader(Utf8Text.Repair(text, context).Span, _options);
             while (reader.Read())
             {
+                context.Spend(Json.MemberSteps + reader.ValueSpan.Length);
                 if (
                     reader.TokenType == JsonTokenType.Number
                     && !(reader.TryGetDouble(out var real) && double.IsFinite(real))
@@ -33,6 +41,7 @@ internal static class JsonText
         }
         catch (Exception e) when (e is JsonException or InvalidOperationException)
         {
+            context.Spend(ExceptionSteps);
             return false;
         }
     }
@@ -40,33 +49,45 @@ internal static class JsonText
     /// <exception cref="SqlException">The text is not valid, or is nested too deeply.</exception>
     public static Json Parse(ReadOnlyMemory<byte> text, EvalContext context)
     {
-        var reader = new Utf8JsonReader(Utf8Text.Repair(text).Span, _options);
-        return IsValid(text) && reader.Read() ? ReadValue(ref reader, context) : throw Invalid();
+        var mark = context.Budget.Bytes;
+        text = Utf8Text.Repair(text, context);
+        var reader = new Utf8JsonReader(text.Span, _options);
+        var json = IsValid(text, context) && reader.Read() ? ReadValue(ref reader, context) : throw Invalid();
+        context.Budget.ReleaseSince(mark, json.RetainedBytes);
+        return json;
     }
 
     /// <summary>Returns the content of a JSON string. A string without quotes stays as it is.</summary>
     /// <exception cref="SqlException">The text has quotes, but is not valid.</exception>
-    public static ReadOnlyMemory<byte> Unquote(ReadOnlyMemory<byte> text)
+    public static ReadOnlyMemory<byte> Unquote(ReadOnlyMemory<byte> text, EvalContext context)
     {
         if (text.Span is not [(byte)'"', .. var content, (byte)'"'])
             return text;
-        if (IsValid(text))
+        if (IsValid(text, context))
             return Unescape(content);
         throw Invalid();
     }
 
-    public static string Format(Json json) => Append(new StringBuilder(), json).ToString();
+    public static ReadOnlyMemory<byte> Format(Json json, EvalContext context)
+    {
+        var text = new ValueBuilder(json.Data.Length + 2, context);
+        Write(text, json, context);
+        return text.Value;
+    }
 
     private static SqlException Invalid() => new(SqlErrorCode.InvalidJsonText, "Invalid JSON text");
 
     private static Json ReadValue(ref Utf8JsonReader reader, EvalContext context)
     {
+        var mark = context.Budget.Bytes;
+        context.Spend(Json.MemberSteps);
+        context.Allocate(Json.InstanceBytes);
         var value = reader.TokenType switch
         {
             _ when reader.CurrentDepth > Json.MaxDepth => throw Json.TooDeep(),
             JsonTokenType.StartObject => ReadObject(ref reader, context),
             JsonTokenType.StartArray => ReadArray(ref reader, context),
-            JsonTokenType.String => Json.OfString(Unescape(reader.ValueSpan)),
+            JsonTokenType.String => Json.OfString(Unescape(reader.ValueSpan), context),
             JsonTokenType.Number when reader.TryGetInt64(out var signed) => Json.Of(JsonType.Integer, signed),
             JsonTokenType.Number when reader.TryGetUInt64(out var unsigned) => Json.Of(
                 JsonType.Unsigned,
@@ -76,7 +97,7 @@ internal static class JsonText
             JsonTokenType.Null => Json.Null,
             _ => Json.Of(reader.GetBoolean()),
         };
-        context.Spend(((Datum)value).Size);
+        context.Budget.ReleaseSince(mark, value.RetainedBytes);
         return value;
     }
 
@@ -85,12 +106,12 @@ internal static class JsonText
         var members = new SortedDictionary<byte[], Json>(Json.KeyOrder);
         while (reader.Read() && reader.TokenType != JsonTokenType.EndObject)
         {
-            var key = Unescape(reader.ValueSpan);
+            var key = JsonEditor.CopyKey(Unescape(reader.ValueSpan), context);
             reader.Read();
             members[key] = ReadValue(ref reader, context);
         }
 
-        return Json.OfMembers(members.Values, members.Keys);
+        return Json.OfObject(members, context);
     }
 
     private static Json ReadArray(ref Utf8JsonReader reader, EvalContext context)
@@ -98,17 +119,18 @@ internal static class JsonText
         var elements = new List<Json>();
         while (reader.Read() && reader.TokenType != JsonTokenType.EndArray)
             elements.Add(ReadValue(ref reader, context));
-        return Json.OfMembers(elements);
+        return Json.OfArray(elements, context);
     }
 
     /// <summary>Resolves valid escapes. Unlike .NET's reader, it accepts invalid UTF-8.</summary>
     private static byte[] Unescape(ReadOnlySpan<byte> text)
     {
         var output = new ArrayBufferWriter<byte>(text.Length + 1);
+        StringBuilder? escaped = null;
         while (text.IndexOf((byte)'\\') is >= 0 and var plain)
         {
             output.Write(text[..plain]);
-            var escaped = new StringBuilder();
+            escaped = escaped?.Clear() ?? new StringBuilder();
             for (text = text[plain..]; text is [(byte)'\\', var letter, ..]; text = text[(letter == 'u' ? 6 : 2)..])
             {
                 var character = (char)letter switch
@@ -124,25 +146,44 @@ internal static class JsonText
                 escaped.Append(character);
             }
 
-            output.Write(Encoding.UTF8.GetBytes(escaped.ToString()));
+            output.Advance(Encoding.UTF8.GetBytes(escaped.ToString(), output.GetSpan()));
         }
 
         return [.. output.WrittenSpan, .. text];
     }
 
-    private static StringBuilder Append(StringBuilder text, Json json)
+    private static void Write(ValueBuilder text, Json json, EvalContext context)
     {
-        if (!json.IsContainer)
-            return json.Type == JsonType.String ? AppendQuoted(text, json.Bytes.Span) : text.Append(FormatScalar(json));
+        context.Spend(4 * Json.MemberSteps);
+        // Base64 is built in UTF-16, and copied once.
+        if (json.Type == JsonType.Opaque)
+            context.Allocate(6L * json.Data.Length);
+        if (json.IsContainer)
+            WriteMembers(text, json, context);
+        else if (json.Type == JsonType.String)
+            WriteQuoted(text, json.Bytes.Span, context);
+        else
+            text.Write(FormatScalar(json));
+    }
+
+    private static void WriteMembers(ValueBuilder text, Json json, EvalContext context)
+    {
         var isObject = json.Type == JsonType.Object;
-        text.Append(isObject ? '{' : '[');
+        text.Write(isObject ? "{"u8 : "["u8);
         foreach (var (index, (key, value)) in json.Members.Index())
         {
-            text.Append(index == 0 ? "" : ", ");
-            Append(isObject ? AppendQuoted(text, key.Span).Append(": ") : text, value);
+            if (index > 0)
+                text.Write(", "u8);
+            if (isObject)
+            {
+                WriteQuoted(text, key.Span, context);
+                text.Write(": "u8);
+            }
+
+            Write(text, value, context);
         }
 
-        return text.Append(isObject ? '}' : ']');
+        text.Write(isObject ? "}"u8 : "]"u8);
     }
 
     private static string FormatScalar(Json json) =>
@@ -177,20 +218,21 @@ internal static class JsonText
         return $"{mantissa}e{plain.Length - point}";
     }
 
-    private static StringBuilder AppendQuoted(StringBuilder text, ReadOnlySpan<byte> content)
+    private static void WriteQuoted(ValueBuilder text, ReadOnlySpan<byte> content, EvalContext context)
     {
-        text.Append('"');
+        text.Write((byte)'"');
         while (!content.IsEmpty)
         {
+            context.Spend(2);
             var isValid = Utf8Text.TryTake(ref content, out var character);
             if (character < 0x80 && "\"\\\b\f\n\r\t".IndexOf((char)character) is >= 0 and var escape)
-                text.Append('\\').Append("\"\\bfnrt"[escape]);
+                text.Write((byte)'\\', "\"\\bfnrt"u8[escape]);
             else if (!isValid || character < ' ')
-                text.Append(CultureInfo.InvariantCulture, $"\\u{character:x4}");
+                text.Write($"\\u{character:x4}");
             else
-                text.Append(CultureInfo.InvariantCulture, $"{new Rune(character)}");
+                text.Write(new Rune(character));
         }
 
-        return text.Append('"');
+        text.Write((byte)'"');
     }
 }

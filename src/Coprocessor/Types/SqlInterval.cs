@@ -23,8 +23,8 @@ internal sealed partial record SqlInterval(Int128 Amount, string? Malformed = nu
             DatumKind.Decimal when unit.IsCompound || unit.IsSecond =>
                 $"{value.Decimal.Round(value.Decimal.DisplayScale)}",
             DatumKind.Decimal => $"{value.Decimal.Round(0)}",
-            DatumKind.String when !unit.IsCompound => NumberIn(value.ToString(), unit, context),
-            _ => value.ToString(),
+            DatumKind.String when !unit.IsCompound => NumberIn(context.TextOf(value), unit, context),
+            _ => context.TextOf(value),
         };
         return unit.IsCompound ? ParseFields(text, unit) : ParseNumber(text, unit);
     }
@@ -65,9 +65,14 @@ internal sealed partial record SqlInterval(Int128 Amount, string? Malformed = nu
     /// <summary>Reads numbers between any other characters. If there are too few, they are the last fields.</summary>
     private static SqlInterval ParseFields(string text, IntervalUnit unit)
     {
-        var numbers = Digits().Matches(text).Take(unit.Fields.Length + 1).Select(match => match.Value).ToList();
-        if (numbers.Count > unit.Fields.Length)
-            return new(0, Malformed: text);
+        var numbers = new List<string>();
+        foreach (var match in Digits().EnumerateMatches(text))
+        {
+            if (numbers.Count == unit.Fields.Length)
+                return new(0, Malformed: text);
+            numbers.Add(text.Substring(match.Index, match.Length));
+        }
+
         if (unit.EndsWithMicroseconds && numbers.Count > 0)
             numbers[^1] = numbers[^1].PadRight(SqlTime.MaxFsp, '0');
         var amount = Int128.Zero;

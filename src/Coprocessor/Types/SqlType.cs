@@ -105,7 +105,7 @@ internal sealed record SqlType(ColumnType Code, uint Flags = 0, int Length = -1,
         if (Code == ColumnType.Enum)
             return value > 0 && value <= Members.Count ? Encoding.UTF8.GetBytes(Members[(int)value - 1]) : [];
         if (Code == ColumnType.Set)
-            return Encoding.UTF8.GetBytes(string.Join(',', Members.Where((_, i) => (value >> i & 1) != 0)));
+            return Encoding.UTF8.GetBytes(string.Join(',', Members.Take(64).Where((_, i) => (value >> i & 1) != 0)));
         var bits = new byte[sizeof(long)];
         BinaryPrimitives.WriteInt64BigEndian(bits, value);
         return bits[^((Math.Clamp(Length, 1, 64) + 7) / 8)..];

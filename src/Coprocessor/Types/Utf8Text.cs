@@ -50,14 +50,18 @@ internal static class Utf8Text
         return text.Length - rest.Length;
     }
 
-    public static ReadOnlyMemory<byte> Repair(ReadOnlyMemory<byte> text) =>
-        System.Text.Unicode.Utf8.IsValid(text.Span) ? text : Map(text.Span, rune => rune);
+    public static ReadOnlyMemory<byte> Repair(ReadOnlyMemory<byte> text, EvalContext context) =>
+        System.Text.Unicode.Utf8.IsValid(text.Span) ? text : Map(text.Span, rune => rune, context);
 
-    public static ReadOnlyMemory<byte> Map(ReadOnlySpan<byte> text, Func<Rune, Rune> map)
+    public static ReadOnlyMemory<byte> Map(ReadOnlySpan<byte> text, Func<Rune, Rune> map, EvalContext context)
     {
-        var output = new ArrayBufferWriter<byte>(text.Length + 4);
+        var output = new ValueBuilder(text.Length, context);
         while (!text.IsEmpty)
-            output.Advance(map(new Rune(Take(ref text))).EncodeToUtf8(output.GetSpan(4)));
-        return output.WrittenMemory;
+        {
+            context.Spend(2);
+            output.Write(map(new Rune(Take(ref text))));
+        }
+
+        return output.Value;
     }
 }

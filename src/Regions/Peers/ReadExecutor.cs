@@ -46,7 +46,7 @@ internal static class ReadExecutor
     {
         var began = clock.Now;
         task.Request.HasNextSlice = false;
-        if (task.Request.Deadline <= began)
+        if (task.Request.Deadline <= began || task.Request.IsCanceled)
         {
             task.Request.Fail(RegionErrors.DeadlineExceeded());
             return;

@@ -2,8 +2,8 @@ namespace TiKvActors.Regions.Stores;
 
 /// <summary>
 /// Assigns the jobs of several tenants to workers. A worker that becomes free serves the tenant with the fewest running
-/// jobs, and such tenants take turns. A job can't be preempted, so there are spare workers for tenants without a running
-/// job. Not thread-safe.
+/// jobs, and such tenants take turns. A job can't be preempted, so there are spare workers for tenants without a
+/// running job. Not thread-safe.
 /// </summary>
 /// <param name="workers">The number of workers without the spare ones. One tenant can occupy at most this many.</param>
 internal sealed class FairScheduler<TTenant, TJob>(int workers, int spareWorkers)

@@ -44,6 +44,9 @@ internal sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long Sst
     /// <summary>The memory for unsent responses. Each is copied once more when it is sent.</summary>
     public long ResponseBytes => Math.Max(HeapBytes / 6, 32 * MiB);
 
+    /// <summary>The memory for the rows that coprocessor plans are computing. One row gets at most a third.</summary>
+    public long ComputedRowBytes => 3 * Math.Max(HeapBytes / 16, 32 * MiB);
+
     /// <summary>The memory for events that wait for watchers.</summary>
     public long FeedBytes => Math.Clamp(HeapBytes / 16, 32 * MiB, 256 * MiB);
 

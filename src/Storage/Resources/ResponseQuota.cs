@@ -55,7 +55,9 @@ internal sealed class ResponseQuota(long limitBytes)
     internal sealed class Account(ResponseQuota quota, string? user) : IDisposable
     {
         private HashSet<Reservation>? _open;
-        private bool _isDisposed;
+        private volatile bool _isDisposed;
+
+        public bool IsDisposed => _isDisposed;
 
         /// <summary>Opens an empty reservation for one response.</summary>
         /// <param name="canWait">True if the request can run again after it has waited for memory.</param>

@@ -74,6 +74,8 @@ internal sealed class HostileRequests(Context raw, Context txn, ulong clusterId)
             path
         );
         yield return Plan("JSON_EXTRACT", Call(ScalarFuncSig.JsonLengthSig, BigInt, extracted));
+        var matches = Call(ScalarFuncSig.RegexpLikeSig, BigInt, Repeated("a", 1_000_000), Text("(a?){1000}b"));
+        yield return Plan("REGEXP", matches);
 
         const string Commit = "one-phase commit beside batch gets";
         var written = Keys('x', "w", 20_000).ToList();

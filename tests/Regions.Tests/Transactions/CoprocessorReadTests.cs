@@ -10,6 +10,7 @@ using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Regions.Transactions;
+using TiKvActors.Regions.Transactions.Reads;
 
 namespace TiKvActors.Regions.Tests.Transactions;
 
@@ -27,6 +28,8 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
     private long _freeBytes = long.MaxValue;
     private long _maxMemoryBytes = long.MaxValue;
     private int _slices;
+    private RowMemory? _rowMemory;
+    private TimeSpan? _canceledAt;
 
     public CoprocessorReadTests()
     {
@@ -34,6 +37,8 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         for (var id = 0; id < Rows; id++)
             _rows.Put(Key(id), 10, 11, "\0");
     }
+
+    bool IResponder.IsCanceled => _canceledAt is { } time && _clock.Now >= time;
 
     public void Dispose() => _rows.Dispose();
 
@@ -217,6 +222,50 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         Assert.Equal(first, Respond(request).Data);
     }
 
+    [Fact]
+    public void Costly_row_ends_at_its_deadline_or_when_its_call_is_canceled()
+    {
+        var request = Match(rows: 1, new string('a', 100_000), "(a?){1000}b");
+        var soon = TimeSpan.FromMilliseconds(20);
+
+        Assert.NotNull(Respond(request, deadline: _clock.Now + soon).RegionError);
+        _canceledAt = _clock.Now + soon;
+        Assert.NotNull(Respond(request).RegionError);
+
+        Assert.Equal(2, _slices);
+        Assert.InRange(_clock.Now, 2 * soon, 3 * soon);
+    }
+
+    [Fact]
+    public void Large_row_waits_for_a_permit_which_another_keyspace_cannot_take_from_it()
+    {
+        _rowMemory = new RowMemory(totalBytes: 3 << 20, readers: 8);
+        var small = Match(rows: 1, "a", "b");
+        var large = Match(rows: 1, "a", new string('b', 2000));
+        var tooLarge = Match(rows: 1, "a", new string('b', 3500));
+
+        Assert.True(_rowMemory.TryAcquire(new KeyspaceId(1), TimeSpan.Zero));
+        Assert.False(_rowMemory.TryAcquire(new KeyspaceId(1), TimeSpan.Zero));
+        Assert.NotEmpty(Respond(large).Data);
+        Assert.Contains("the limit is 1 MiB", Respond(tooLarge).OtherError);
+
+        Assert.True(_rowMemory.TryAcquire(new KeyspaceId(2), TimeSpan.Zero));
+        Assert.NotEmpty(Respond(small).Data);
+        Assert.NotNull(Respond(large, deadline: _clock.Now + TimeSpan.FromMilliseconds(10)).RegionError);
+        _rowMemory.Release(new KeyspaceId(2));
+        Assert.NotEmpty(Respond(large).Data);
+    }
+
+    [Fact]
+    public void Large_plan_does_not_shorten_a_page()
+    {
+        var concat = Apply(ScalarFuncSig.Concat, [.. Enumerable.Repeat("", 40_000)]);
+        var request = Project(Scan(isDescending: false, (0, 5)), concat);
+        request.PagingSize = 3;
+
+        Assert.Equal(Key(3), Respond(request).Range.End.ToStringUtf8());
+    }
+
     private static Request Match(int rows, string text, string pattern) =>
         Project(Scan(isDescending: false, (0, rows)), Apply(ScalarFuncSig.RegexpSubstrSig, text, pattern));
 
@@ -304,6 +353,7 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
             Create(request, deadline ?? TimeSpan.MaxValue),
             new Region { Id = 1, GcSafePoint = safePoint }
         );
+        ((CoprocessorRead)task.Request).RowMemory = _rowMemory;
         using var snapshot = _rows.Snapshot();
         _responses.Clear();
         do

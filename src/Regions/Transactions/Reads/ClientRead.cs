@@ -17,6 +17,8 @@ internal abstract class ClientRead(IRegionRequest request, TimeSpan deadline, Re
 
     public override (int Bytes, int Rows) Sent => scope.Sent;
 
+    public override bool IsCanceled => scope.Responder.IsCanceled;
+
     public override void Fail(Error error) => scope.Responder.Respond(RequestScope.Fail(request, error));
 
     public override void FailRead(string reason) => scope.Responder.Respond(scope.Fail(request, reason));

@@ -18,7 +18,7 @@ namespace TiKvActors.Regions.Transactions.Reads;
 /// </summary>
 internal sealed class CoprocessorRead : SnapshotRead
 {
-    /// <summary>A page ends when its job uses this much memory.</summary>
+    /// <summary>A page ends when its job uses this much memory, besides that of its plan.</summary>
     private const int PageBytes = 4 << 20;
 
     /// <summary>
@@ -58,6 +58,7 @@ internal sealed class CoprocessorRead : SnapshotRead
     private readonly BucketPlanner _buckets;
     private DateTimeOffset _startedAt;
     private CoprocessorHandler? _handler;
+    private RowGuard? _guard;
     private int _current;
     private byte[] _keyBuffer = [];
     private long _handlerBytes;
@@ -99,9 +100,14 @@ internal sealed class CoprocessorRead : SnapshotRead
         Failed,
     }
 
+    /// <summary>Set by the store: the memory that the rows of all its plans share.</summary>
+    public RowMemory? RowMemory { get; set; }
+
     public override bool IsScan => true;
 
     public override bool IsBackground => _request.Tp != CoprocessorHandler.DagType;
+
+    private RowBudget Budget => _guard!.Budget;
 
     /// <summary>
     /// Checks the keyspace of each range. Bounds come from constants in SQL, and so may be longer than any key.
@@ -128,6 +134,9 @@ internal sealed class CoprocessorRead : SnapshotRead
         var began = clock.Now;
         _firstSliceAt ??= began;
         _isPageTimeUp = began - _firstSliceAt >= _pageTime;
+        _guard ??= new RowGuard(RowMemory, KeyspaceKeys.IdOfRegionKey(region.StartKey.Span), () =>
+            IsCanceled || clock.Now >= Deadline
+        );
         try
         {
             var outcome =
@@ -148,6 +157,16 @@ internal sealed class CoprocessorRead : SnapshotRead
         catch (UnsupportedRequestException e)
         {
             _response.OtherError = e.Message;
+        }
+        catch (OperationCanceledException)
+        {
+            Fail(RegionErrors.DeadlineExceeded());
+            return;
+        }
+        finally
+        {
+            _handler?.ForgetRow();
+            _guard.EndSlice();
         }
 
         // This replaces the error of a row, too: the statement may end before it reaches that bucket.
@@ -175,17 +194,18 @@ internal sealed class CoprocessorRead : SnapshotRead
             return false;
         _startedAt = DateTimeOffset.FromUnixTimeMilliseconds(clock.UnixMilliseconds);
         _handler = CreateHandler();
-        _handlerBytes = _handler.MemoryBytes;
         if (_handler.IsDescending)
             _ranges.Reverse();
-        return true;
+        // The estimate includes the compiled plan, and is usually enough for it.
+        _reservedBytes = Math.Min(Budget.KeptBytes, planBytes - objectBytes);
+        return TryReserve(_handler.MemoryBytes);
     }
 
     private CoprocessorHandler CreateHandler()
     {
         // Each region and bucket draws its own samples.
         var seed = _request.StartTs.GetHashCode() ^ (_bounds?.Start.GetHashCode() ?? 0);
-        return CoprocessorHandler.Create(_request.Tp, _request.Data, seed, _startedAt, _nonce);
+        return CoprocessorHandler.Create(_request.Tp, _request.Data, seed, _startedAt, _nonce, Budget);
     }
 
     private Outcome RunSlice(IDataSnapshot snapshot, Region region, Func<bool> isTimeUp)
@@ -203,15 +223,21 @@ internal sealed class CoprocessorRead : SnapshotRead
                 return Outcome.SliceIsOver;
         }
 
-        while (!_buckets.IsDividing && _handler!.Drain())
+        while (!_buckets.IsDividing && Drain())
         {
-            if (!TryReserve(_handler.MemoryBytes))
+            if (!TryReserve(_handler!.MemoryBytes))
                 return Outcome.Failed;
             if (isTimeUp())
                 return Outcome.SliceIsOver;
         }
 
         return Outcome.ScanIsOver;
+    }
+
+    private bool Drain()
+    {
+        Budget.BeginRow(_reservedBytes);
+        return _handler!.Drain();
     }
 
     /// <summary>
@@ -262,7 +288,7 @@ internal sealed class CoprocessorRead : SnapshotRead
             var outcome = step == ScanStopReason.Row ? Take(scanner.Key, scanner.Row) : Outcome.Continue;
             if (outcome != Outcome.Continue)
                 return outcome;
-            var readsClock = scanner.KeysPassed % KeysBetweenClockReadings == 0 || _handler.WasLastPairCostly;
+            var readsClock = scanner.KeysPassed % KeysBetweenClockReadings == 0 || Budget.IsRowCostly;
             if (!readsClock || !isTimeUp())
                 continue;
             _ranges[_current] = _handler.IsDescending
@@ -281,7 +307,7 @@ internal sealed class CoprocessorRead : SnapshotRead
             _request.PagingSize > 0
             && (
                 (ulong)_handler!.ResultRows >= _request.PagingSize
-                || _reservedBytes >= PageBytes
+                || _reservedBytes - Budget.KeptBytes >= PageBytes
                 || ((row.Error is not null || _isPageTimeUp) && _scanned.ProcessedVersions >= PairsWorthKeeping)
             )
         )
@@ -313,7 +339,8 @@ internal sealed class CoprocessorRead : SnapshotRead
         }
 
         _scanned.ProcessedVersions++;
-        var wantsMore = _handler!.Add(tableKey, row.Value!.Memory);
+        Budget.BeginRow(row.Value!.Length);
+        var wantsMore = _handler!.Add(tableKey, row.Value.Memory);
         if (!TryReserve(_handler.MemoryBytes))
             return Outcome.Failed;
         if (wantsMore)
