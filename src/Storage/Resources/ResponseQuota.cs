@@ -1,9 +1,9 @@
 namespace TiKvActors.Storage.Resources;
 
 /// <summary>
-/// Divides the memory for responses among tenants: see "Responses" in docs/internals/overload.md. A tenant may hold only
-/// a multiple of the memory that is still free, so it always leaves some for the others (Choudhury and Hahne, "Dynamic
-/// Queue Length Thresholds for Shared-Memory Packet Switches", 1998). Thread-safe.
+/// Divides the memory for responses among tenants: see "Responses" in docs/internals/overload.md. As with
+/// <see cref="MemoryQuota.CreateShare"/>, a tenant may hold only a multiple of the memory that is still free. Unlike a
+/// request, a response doesn't know its size in advance, so large ones also need a queue. Thread-safe.
 /// </summary>
 internal sealed class ResponseQuota(long limitBytes)
 {

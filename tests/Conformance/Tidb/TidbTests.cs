@@ -85,6 +85,21 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     }
 
     [TidbFact]
+    public async Task Rows_of_megabytes_are_indexed_and_too_many_point_gets_of_them_fail()
+    {
+        await using var sql = await tidb.ConnectAsync(Reset);
+        await sql.ExecuteAsync("CREATE TABLE wide (id INT PRIMARY KEY, s LONGTEXT)");
+        var ids = Enumerable.Range(0, 24).ToList();
+        foreach (var id in ids)
+            await sql.ExecuteAsync($"INSERT INTO wide VALUES ({id}, REPEAT(MD5({id}), 160000))");
+
+        await sql.ExecuteAsync("CREATE INDEX s ON wide (s(8)); ADMIN CHECK TABLE wide");
+
+        var refusal = await Answer.OfAsync(sql, $"SELECT * FROM wide WHERE id IN ({string.Join(',', ids)})");
+        Assert.Contains("response too large", refusal.Rows[0]);
+    }
+
+    [TidbFact]
     public async Task Large_table_is_paged_indexed_analyzed_and_checked()
     {
         await using var sql = await tidb.ConnectAsync(Reset);

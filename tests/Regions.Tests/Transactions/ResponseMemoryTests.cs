@@ -92,6 +92,23 @@ public sealed class ResponseMemoryTests : IDisposable
     }
 
     [Fact]
+    public void Scan_of_client_go_returns_all_keys_and_errors_for_values_that_do_not_fit()
+    {
+        var request = new ScanRequest
+        {
+            Context = new() { RequestSource = "leader_internal_ddl" },
+            Limit = Rows,
+            Version = 1000,
+        };
+
+        var response = (ScanResponse)Respond(request, long.MaxValue, maxMemoryBytes: 10 * ValueBytes).Response;
+
+        Assert.Equal(_keys, response.Pairs.Select(pair => pair.Key));
+        Assert.All(response.Pairs.Take(5), pair => Assert.Equal(ValueBytes, pair.Value.Length));
+        Assert.All(response.Pairs.Skip(5), pair => Assert.NotNull(pair.Error));
+    }
+
+    [Fact]
     public void Full_batch_get_stops_reading_values()
     {
         var request = new BatchGetRequest { Keys = { Enumerable.Repeat(_unlocked, 20_000) }, Version = 1000 };
@@ -124,7 +141,7 @@ public sealed class ResponseMemoryTests : IDisposable
         int maxResponseBytes = int.MaxValue
     )
     {
-        request.Context = new Context { ApiVersion = APIVersion.V1 };
+        request.Context ??= new Context { ApiVersion = APIVersion.V1 };
         var responder = new Responder(freeBytes);
         var scope = new RequestScope(responder, APIVersion.V1, maxResponseBytes, IRegionEventListener.None)
         {

@@ -288,7 +288,8 @@ internal sealed class CoprocessorRead : SnapshotRead
             var outcome = step == ScanStopReason.Row ? Take(scanner.Key, scanner.Row) : Outcome.Continue;
             if (outcome != Outcome.Continue)
                 return outcome;
-            var readsClock = scanner.KeysPassed % KeysBetweenClockReadings == 0 || Budget.IsRowCostly;
+            var readsClock =
+                scanner.KeysPassed % KeysBetweenClockReadings == 0 || Budget.IsRowCostly || _buckets.IsDividing;
             if (!readsClock || !isTimeUp())
                 continue;
             _ranges[_current] = _handler.IsDescending

@@ -26,6 +26,15 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
         request.Reverse ? request.StartKey : request.EndKey
     );
 
+    /// <summary>
+    /// The remaining space for values, after which pairs get an error instead. client-go reads the key of such a pair
+    /// with a get, and TiDB can't ask for smaller pages. Other clients don't set <c>request_source</c>.
+    /// </summary>
+    private long _valueBytesLeft =
+        request.Context.RequestSource.Length > 0
+            ? Math.Min(scope.MaxMemoryBytes, scope.MaxResponseBytes) / 2
+            : long.MaxValue;
+
     public override bool IsScan => true;
 
     public override ByteString PickKey(Random random) => _first;
@@ -98,8 +107,11 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
             var pair = new KvPair { Key = UnsafeByteOperations.UnsafeWrap(Memcomparable.Decode(scanner.Key)) };
             if (row.Error is not null)
                 pair.Error = row.Error;
+            else if (row.Value!.Length > _valueBytesLeft)
+                pair = BatchGetCollector.Omitted(pair.Key);
             else
                 pair.Value = row.Value;
+            _valueBytesLeft -= pair.Value.Length;
             if (!page.TryAdd(pair))
                 return false;
             if (!Scope.TryReserveRow(pair.CalculateSize()))
