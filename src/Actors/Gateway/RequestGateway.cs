@@ -245,7 +245,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
         if (elementBytes > RequestCost.MaxOfElements)
         {
             var reason = Protocol.RequestLimits.TooManyElements(RequestCost.MaxOfElements);
-            responder.Respond(Protocol.ResponseTypeLookup.ResponseTo(message).WithRefusal(reason));
+            responder.Respond(Protocol.ResponseTypeLookup.ResponseTo(message).WithRequestTooLarge(reason));
             return;
         }
 

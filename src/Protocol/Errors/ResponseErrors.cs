@@ -32,6 +32,17 @@ internal static class ResponseErrors
         return response.WithError(reason);
     }
 
+    /// <summary>
+    /// Makes a response say that the request can never fit. If that takes a region error, it is
+    /// <c>raft_entry_too_large</c>, which TiKV's clients don't retry.
+    /// </summary>
+    public static IRegionResponse WithRequestTooLarge(this IRegionResponse response, string reason)
+    {
+        if (response.WithRefusal(reason).RegionError is { } error)
+            error.RaftEntryTooLarge = new();
+        return response;
+    }
+
     /// <summary>Makes a response say that the request has failed as a whole because of one key.</summary>
     public static IRegionResponse WithError(this IRegionResponse response, KeyError error)
     {

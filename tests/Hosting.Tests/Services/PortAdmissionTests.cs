@@ -118,6 +118,24 @@ public sealed class PortAdmissionTests
         Assert.Contains("the limit of 8388608 bytes", refusal.Error);
     }
 
+    [Fact]
+    public void Raw_batch_get_that_never_fits_gets_a_region_error_that_clients_do_not_retry()
+    {
+        var response = new Refusal(StatusCode.InvalidArgument, "the limit").ToResponse(RawBatchGetRequest.Parser);
+
+        Assert.NotNull(response.RegionError?.RaftEntryTooLarge);
+    }
+
+    [Fact]
+    public async Task Tenant_with_too_many_connections_leaves_some_to_others()
+    {
+        await using var port = new TestPort();
+
+        // Three quarters of 48 MiB, at 64 KiB each.
+        Assert.Equal(576, Enumerable.Range(0, 1_000).Count(_ => port.TryConnect("shop")));
+        Assert.True(port.TryConnect("blog"));
+    }
+
     private sealed class SlowStore : TikvRpc.TikvBase
     {
         public TaskCompletionSource Received { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
+using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using TiKvActors.Cluster.Access;
@@ -45,6 +46,14 @@ internal sealed class TestPort : IAsyncDisposable
         http.Features.Set<IRequestBodyPipeFeature>(new Body(body));
         var account = new CallAccount(_admission, new Caller(CallerKind.User, user), "test", isForRegions: true);
         return new RequestReader(http, account, int.MaxValue, Time);
+    }
+
+    /// <summary>Opens a connection that stays open, unless the port closes it.</summary>
+    public bool TryConnect(string user)
+    {
+        var connection = new DefaultConnectionContext();
+        connection.Features.Set(new Caller(CallerKind.User, user));
+        return !_admission.ServeAsync(connection, _ => new TaskCompletionSource().Task).IsCompleted;
     }
 
     public async ValueTask DisposeAsync()

@@ -25,8 +25,10 @@ internal sealed record Refusal(StatusCode Code, string Reason, bool IsTemporary 
     public IRegionResponse ToResponse(MessageParser request)
     {
         var response = ResponseTypeLookup.ResponseTo(request.ParseFrom(ByteString.Empty));
-        if (!IsTemporary)
+        if (Code == StatusCode.PermissionDenied)
             return response.WithRefusal(Reason);
+        if (!IsTemporary)
+            return response.WithRequestTooLarge(Reason);
         response.RegionError = RegionErrors.ServerIsBusy(Reason, _backoff);
         return response;
     }

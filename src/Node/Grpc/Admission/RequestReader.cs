@@ -23,7 +23,7 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
     private const int HeaderBytes = 5;
 
     /// <summary>The shared pool keeps an array of each size for each thread.</summary>
-    private const int MaxPooledBytes = 4 << 20;
+    private const int MaxPooledBytes = 8 << 20;
 
     private static readonly double _decompressedPerSecond = (16L << 20) * Environment.ProcessorCount;
     private static readonly TimeSpan _memoryTimeout = TimeSpan.FromSeconds(10);
@@ -205,13 +205,16 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
 
     private int CheckLength(uint length)
     {
-        var ofNode = Math.Min(maxBytes, account.Budget.Requests.Capacity);
+        var ofNode = Math.Min(Math.Min(maxBytes, Array.MaxLength), account.Budget.Requests.Capacity);
         var ofCaller = account.Limits.MaxBytes;
         if (length <= Math.Min(ofNode, ofCaller))
             return (int)length;
-        var limit = ofCaller < ofNode ? $"{ofCaller}" : $"{ofNode} (tikv.grpc.max-receiving-size)";
-        var reason = $"request too large: a message has {length} bytes, the limit is {limit}";
-        throw new RefusalException(account.Refuse(reason, StatusCode.ResourceExhausted));
+        var reason = $"request too large: a message has {length} bytes, the limit is";
+        throw new RefusalException(
+            ofCaller < ofNode
+                ? account.Refuse($"{reason} {ofCaller}")
+                : account.Refuse($"{reason} {ofNode} (tikv.grpc.max-receiving-size)", StatusCode.ResourceExhausted)
+        );
     }
 
     private async ValueTask DecompressAsync(bool mayWait, CancellationToken cancellation)
