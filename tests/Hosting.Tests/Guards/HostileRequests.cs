@@ -9,7 +9,7 @@ using static TiKvActors.Hosting.Tests.Services.WireBytes;
 
 namespace TiKvActors.Hosting.Tests.Guards;
 
-/// <summary>The costliest requests that we know of, for the keyspace shop: refused ones, and just admitted ones.</summary>
+/// <summary>The costliest known requests for the keyspace shop: refused ones, and just admitted ones.</summary>
 /// <param name="raw">The context of the keyspace's raw region.</param>
 /// <param name="txn">The context of its transactional region.</param>
 internal sealed class HostileRequests(Context raw, Context txn, ulong clusterId)

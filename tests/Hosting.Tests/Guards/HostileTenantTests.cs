@@ -160,7 +160,7 @@ public sealed class HostileTenantTests(ITestOutputHelper print) : IAsyncLifetime
         }
     }
 
-    /// <summary>Makes calls until an attack has ended. They begin at a fixed rate, so that a stall delays many.</summary>
+    /// <summary>Makes calls until an attack ends. They begin at a fixed rate, so that a stall delays many.</summary>
     private async Task WorkBesideAsync(string name, Task attack)
     {
         var calls = new List<Task<TimeSpan>>();
@@ -170,7 +170,8 @@ public sealed class HostileTenantTests(ITestOutputHelper print) : IAsyncLifetime
 
         var times = (await Task.WhenAll(calls)).Select(time => time.TotalMilliseconds).Order().ToList();
         print.WriteLine(
-            $"{name}: {times.Count} calls, p50 {times[times.Count / 2]:F0} ms, p99 {times[times.Count * 99 / 100]:F0} ms"
+            $"{name}: {times.Count} calls, p50 {times[times.Count / 2]:F0} ms, "
+                + $"p99 {times[times.Count * 99 / 100]:F0} ms"
         );
         Assert.DoesNotContain("OutOfMemory", _cluster.Playground.Output);
         await attack;

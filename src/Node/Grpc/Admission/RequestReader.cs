@@ -59,7 +59,7 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
         new(new Status(StatusCode.Internal, $"a message cannot be parsed: {reason}"));
 
     /// <summary>Reads the only request of a call. Its memory stays reserved until the call ends.</summary>
-    /// <param name="takesTurns">True for a request to a region. Call <see cref="EndTurns"/> when it is answered.</param>
+    /// <param name="takesTurns">True for a request to a region. Call <see cref="EndTurns"/> after its response.</param>
     public async ValueTask<IMessage> ReadSingleAsync(
         ProtobufMeter meter,
         bool takesTurns,
