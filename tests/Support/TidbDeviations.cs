@@ -1,8 +1,5 @@
-using TiKvActors.Coprocessor.Codecs;
-using TiKvActors.Coprocessor.Expressions;
 using TiKvActors.Coprocessor.Tipb;
 using TiKvActors.Coprocessor.Types;
-using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Support;
 
@@ -13,63 +10,20 @@ namespace TiKvActors.Support;
 /// </summary>
 internal static class TidbDeviations
 {
-    public static bool Affect(RecordedRequest request)
+    public static bool Affect(RecordedRequest request) =>
+        ExecutorInput
+            .AllOf(request)
+            .Any(input =>
+                input.Expressions.Any(expr => Affect(expr, input))
+                || input.Conditions.Select(input.ValueOf).Any(DeviatesAsCondition)
+            );
+
+    private static bool Affect(Expr expr, ExecutorInput input)
     {
-        var plan = DAGRequest.Parser.ParseFrom(request.Plan);
-        var context = new EvalContext(plan) { StartedAt = RecordedRequest.Now };
-        var scan = plan.Executors[0];
-        RowDecoder decoder = scan.TblScan is { } table
-            ? new TableDecoder(table.Columns, table.PrimaryColumnIds, context)
-            : new IndexDecoder(scan.IdxScan.Columns, context);
-        return request
-            .Pairs.Select(pair => KvPair.Parser.ParseFrom(pair))
-            .Any(pair => AffectRow(plan, decoder.Decode(pair.Key.Memory, pair.Value.Memory), context));
-    }
-
-    private static bool AffectRow(DAGRequest plan, Datum[] row, EvalContext context)
-    {
-        foreach (var executor in plan.Executors)
-        {
-            var conditions = executor.Selection?.Conditions ?? [];
-            Expr[] expressions =
-            [
-                .. conditions,
-                .. executor.Projection?.Exprs ?? [],
-                .. executor.TopN?.OrderBy.Select(item => item.Expr) ?? [],
-                .. executor.Aggregation?.AggFunc ?? [],
-                .. executor.Aggregation?.GroupBy ?? [],
-            ];
-            if (expressions.Any(IsAffected) || conditions.Select(ValueOf).Any(DeviatesAsCondition))
-                return true;
-            if (executor.Aggregation is not null)
-                break;
-            if (executor.Projection is { } projection)
-                row = [.. projection.Exprs.Select(ValueOf)];
-        }
-
-        return false;
-
-        bool IsAffected(Expr expr)
-        {
-            Datum[] arguments = [.. expr.Children.Select(ValueOf)];
-            return expr.Children.Any(IsAffected)
-                || Deviates(expr, arguments, () => ValueOf(expr))
-                || TidbTimeDeviations.Affect(expr, arguments, () => ValueOf(expr));
-        }
-
-        Datum ValueOf(Expr expr)
-        {
-            try
-            {
-                context.Budget.BeginRow(0);
-                return Expression.Compile(expr, row.Length, context).Evaluate(row);
-            }
-            catch (SqlException)
-            {
-                // An argument that fails has no value. Its own call is examined separately.
-                return Datum.Null;
-            }
-        }
+        Datum[] arguments = [.. expr.Children.Select(input.ValueOf)];
+        return expr.Children.Any(child => Affect(child, input))
+            || Deviates(expr, arguments, () => input.ValueOf(expr))
+            || TidbTimeDeviations.Affect(expr, arguments, () => input.ValueOf(expr));
     }
 
     private static bool DeviatesAsCondition(Datum value) =>

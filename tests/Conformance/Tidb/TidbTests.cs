@@ -207,8 +207,8 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
         foreach (var (query, ours, requests) in pushed)
         {
             var (verdict, details) = await Verdict.OfAsync(query, ours, other => AskAsync(sql, settings, other));
-            if (verdict == Verdict.Differs && await MeetsDeviationAsync(query, requests))
-                verdict = Verdict.TidbDeviates;
+            if (verdict == Verdict.Differs)
+                verdict = await ClassifyDifferenceAsync(query, requests, ours, await AskAsync(sql, settings, query));
             _counts[verdict] = _counts.GetValueOrDefault(verdict) + 1;
             if (details is not null)
                 print.WriteLine($"{verdict}: {random.Describe(query)}\n{details}");
@@ -218,15 +218,24 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
         }
     }
 
-    private async Task<bool> MeetsDeviationAsync(string query, List<Protocol.Coprocessorpb.Request> requests)
+    private async Task<string> ClassifyDifferenceAsync(
+        string query,
+        List<Protocol.Coprocessorpb.Request> requests,
+        Answer ours,
+        Answer oracle
+    )
     {
         foreach (var request in requests.Where(request => request.Tp == CoprocessorHandler.DagType))
         {
-            if (await tidb.Wiretap.RecordAsync(query, request) is { } recorded && TidbDeviations.Affect(recorded))
-                return true;
+            if (await tidb.Wiretap.RecordAsync(query, request) is not { } recorded)
+                continue;
+            if (TidbDeviations.Affect(recorded))
+                return Verdict.TidbDeviates;
+            if (EvaluationOrder.Explains(recorded, ours, oracle))
+                return Verdict.UnneededError;
         }
 
-        return false;
+        return Verdict.Differs;
     }
 
     /// <summary>

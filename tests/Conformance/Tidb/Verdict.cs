@@ -7,6 +7,7 @@ internal static class Verdict
     public const string SameError = "same error";
     public const string Differs = "differs";
     public const string TidbDeviates = "TiDB deviates from MySQL and TiKV";
+    public const string UnneededError = "an expression fails that the result does not need";
 
     /// <param name="oracle">Runs a statement without push-down.</param>
     /// <returns>The decision, and the responses if someone should look at them.</returns>
