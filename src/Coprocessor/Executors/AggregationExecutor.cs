@@ -41,7 +41,7 @@ internal sealed class AggregationExecutor(
             if (isSorted && _current is not null)
             {
                 _groups.Clear();
-                MemoryBytes = 0;
+                MemoryBytes = _key.Capacity;
                 if (!Produce(RowOf(_current)))
                     return false;
             }
@@ -60,6 +60,7 @@ internal sealed class AggregationExecutor(
 
     private void ComputeKey(Datum[] row)
     {
+        var capacity = _key.Capacity;
         _key.ResetWrittenCount();
         for (var i = 0; i < _values.Length; i++)
         {
@@ -71,6 +72,8 @@ internal sealed class AggregationExecutor(
             EvalContext.Allocate(2L * (_key.WrittenCount - start));
             _key.WriteLittleEndian(value.IsNull ? -1 : start);
         }
+
+        MemoryBytes += _key.Capacity - capacity;
     }
 
     private Group AddGroup()

@@ -29,7 +29,7 @@ internal sealed class OutputExecutor(
     private const int ChunkRows = 1024;
     private const int ChunkBytes = 256 << 10;
 
-    private readonly ArrayBufferWriter<byte> _chunk = new();
+    private ArrayBufferWriter<byte> _chunk = new();
     private ChunkColumn[]? _columns;
     private int _rows;
     private int _bytes;
@@ -64,6 +64,13 @@ internal sealed class OutputExecutor(
             column.MoveTo(_chunk);
         Chunks.Add(new Chunk { RowsData = ByteString.CopyFrom(_chunk.WrittenSpan) });
         _chunk.ResetWrittenCount();
+        // MemoryBytes doesn't count the buffers, so they must not keep the size of a large row.
+        if (_bytes > 2 * ChunkBytes)
+        {
+            _chunk = new();
+            _columns = null;
+        }
+
         _rows = 0;
         _bytes = 0;
     }

@@ -2,16 +2,19 @@ using TiKvActors.Coprocessor.Types;
 
 namespace TiKvActors.Coprocessor.Expressions;
 
-/// <summary>
-/// Computes <c>JSON_CONTAINS</c>. The nesting of arrays doesn't matter for it, so it compares their leaves: the scalars
-/// and objects in them.
-/// </summary>
-internal sealed class JsonContainment(EvalContext context)
+/// <summary>Computes <c>JSON_CONTAINS</c>. It indexes the large arrays that it searches often.</summary>
+internal sealed class JsonContainment(Json target, Json candidate, EvalContext context)
 {
-    /// <summary>Searching an array for this many leaves is cheaper than sorting it.</summary>
-    private const int FewLeaves = 16;
+    private const int SearchesWithoutIndex = 8;
+    private const int MinIndexedBytes = 256;
 
-    public bool Contains(Json whole, Json part)
+    /// <summary>The large arrays of the target, by their place in memory.</summary>
+    private Dictionary<ReadOnlyMemory<byte>, (int Searches, JsonArrayIndex? Index)>? _arrays;
+    private bool? _hasLargeDoubles;
+
+    public bool Evaluate() => Contains(target, candidate);
+
+    private bool Contains(Json whole, Json part)
     {
         context.Spend(Json.MemberSteps);
         if (whole.Type == JsonType.Array)
@@ -29,66 +32,39 @@ internal sealed class JsonContainment(EvalContext context)
 
     private bool ArrayContains(Json array, Json part)
     {
-        if (LeavesOf(part).Take(FewLeaves + 1).Count() <= FewLeaves)
-            return LeavesOf(part).All(leaf => LeavesOf(array).Any(own => Contains(own, leaf)));
-        var mark = context.Budget.Bytes;
-        var isContained = ContainsAll(LeavesOf(array), LeavesOf(part));
-        context.Budget.ReleaseSince(mark);
-        return isContained;
+        context.Spend(2 * Json.MemberSteps);
+        if (part.Type == JsonType.Array)
+            return part.Members.All(element => Contains(array, element.Value));
+        return IndexFor(array) is { } index
+            ? index.HasMatch(part, Contains)
+            : array.Members.Any(element => Contains(element.Value, part));
     }
 
-    private bool ContainsAll(IEnumerable<Json> leaves, IEnumerable<Json> wanted)
+    /// <summary>Counts a search of an array.</summary>
+    /// <returns>Null if an index is not yet worth its cost.</returns>
+    private JsonArrayIndex? IndexFor(Json array)
     {
-        // A double can equal several large integers, so both together have no total order.
-        var order = Comparer<Json>.Create((a, b) => a.CompareTo(b, context));
-        var doubles = new SortedSet<Json>(order);
-        var otherScalars = new SortedSet<Json>(order);
-        var objects = new List<Json>();
-        foreach (var leaf in leaves)
+        if (array.Data.Length < MinIndexedBytes || array.Count == 1)
+            return null;
+        _arrays ??= [];
+        var (searches, index) = _arrays.GetValueOrDefault(array.Data);
+        if (searches == 0)
+            context.Allocate(2 * Json.InstanceBytes);
+        if (searches == SearchesWithoutIndex)
         {
-            context.Allocate(Json.InstanceBytes);
-            if (leaf.Type == JsonType.Object)
-                objects.Add(leaf);
-            else
-                (leaf.Type == JsonType.Double ? doubles : otherScalars).Add(leaf);
+            _hasLargeDoubles ??= HasLargeDouble(target) || HasLargeDouble(candidate);
+            index = new JsonArrayIndex(array, _hasLargeDoubles.Value, context);
         }
 
-        var position = 0;
-        return wanted.All(leaf =>
-            leaf.Type == JsonType.Object
-                ? TryFind(objects, leaf, ref position)
-                : otherScalars.Contains(leaf) || doubles.Contains(leaf)
-        );
+        _arrays[array.Data] = (searches + 1, index);
+        return index;
     }
 
-    /// <summary>
-    /// Searches cyclically from the last match. Objects can't be sorted by containment, but two arrays in the same
-    /// order need only one pass.
-    /// </summary>
-    private bool TryFind(List<Json> objects, Json part, ref int position)
+    private bool HasLargeDouble(Json json)
     {
-        for (var tried = 0; tried < objects.Count; tried++)
-        {
-            if (Contains(objects[position], part))
-                return true;
-            position = (position + 1) % objects.Count;
-        }
-
-        return false;
-    }
-
-    private IEnumerable<Json> LeavesOf(Json json) => json.Type == JsonType.Array ? LeavesOfArray(json) : [json];
-
-    private IEnumerable<Json> LeavesOfArray(Json array)
-    {
-        foreach (var (_, element) in array.Members)
-        {
-            context.Spend(2 * Json.MemberSteps);
-            foreach (var leaf in LeavesOf(element))
-            {
-                context.Spend(1);
-                yield return leaf;
-            }
-        }
+        context.Spend(2 * Json.MemberSteps);
+        return json.IsContainer
+            ? json.Values.Any(HasLargeDouble)
+            : json.Type == JsonType.Double && JsonArrayIndex.IsLarge(json.Real);
     }
 }

@@ -80,15 +80,14 @@ internal static class JsonFunctions
 
     private static Evaluator Contains(FunctionCall call)
     {
-        var containment = new JsonContainment(call.EvalContext);
         if (call.Arguments.Length == 2)
             return call.Map(DatumKind.Json, DatumKind.Json, (document, part) =>
-                containment.Contains(document.Json, part.Json)
+                new JsonContainment(document.Json, part.Json, call.EvalContext).Evaluate()
             );
         var parse = PathAt(call, 2);
         return call.Map(DatumKind.Json, DatumKind.Json, DatumKind.String, (document, part, path) =>
             ExtractOne(document, parse(path), call.EvalContext) is { } whole
-                ? containment.Contains(whole, part.Json)
+                ? new JsonContainment(whole, part.Json, call.EvalContext).Evaluate()
                 : Datum.Null
         );
     }

@@ -15,6 +15,7 @@ namespace TiKvActors.Coprocessor.Jobs;
 internal sealed class AnalyzeTableHandler : CoprocessorHandler
 {
     private const int ColumnStatsBytes = 512;
+    private const int MaxCollatedBytes = 64 << 10;
 
     private readonly AnalyzeColumnsReq _request;
     private readonly Random _random;
@@ -91,6 +92,12 @@ internal sealed class AnalyzeTableHandler : CoprocessorHandler
 
     private static long SizeOf(RowSample sample) => 128 + sample.Row.Sum(column => 64 + 2L * column.Length);
 
+    /// <summary>Applies the collation only to a prefix, because a sort key can be five times as long.</summary>
+    private static ulong HashOf(ReadOnlySpan<byte> text, Collation collation) =>
+        text.Length <= MaxCollatedBytes
+            ? XxHash3.HashToUInt64(collation.KeyOf(text))
+            : XxHash3.HashToUInt64(text[MaxCollatedBytes..], seed: (long)HashOf(text[..MaxCollatedBytes], collation));
+
     private void Encode(Datum[] row)
     {
         _encoded.ResetWrittenCount();
@@ -105,11 +112,11 @@ internal sealed class AnalyzeTableHandler : CoprocessorHandler
             var datum = _encoded.WrittenSpan[start..];
             // Without its collation, strings that differ only in case count as distinct. That is good enough for an
             // estimate.
-            var identity =
+            var hash =
                 row[i].Kind == DatumKind.String && Collation.Find(type.CollationId) is { } rules
-                    ? rules.KeyOf(row[i].Bytes)
-                    : datum;
-            _columns[i] = (start, datum.Length, XxHash3.HashToUInt64(identity));
+                    ? HashOf(row[i].Bytes, rules)
+                    : XxHash3.HashToUInt64(datum);
+            _columns[i] = (start, datum.Length, hash);
         }
     }
 

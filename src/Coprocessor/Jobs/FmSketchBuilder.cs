@@ -1,4 +1,5 @@
 using TiKvActors.Coprocessor.Tipb;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Coprocessor.Jobs;
 
@@ -9,7 +10,7 @@ namespace TiKvActors.Coprocessor.Jobs;
 /// </summary>
 internal sealed class FmSketchBuilder(long maxHashes)
 {
-    private readonly HashSet<ulong> _hashes = [];
+    private readonly HashSet<ulong> _hashes = new(SeededHashComparer.Instance);
     private ulong _mask;
 
     public long MemoryBytes => 32L * _hashes.Count;

@@ -50,7 +50,7 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
     /// <summary>
     /// An integer and a double that are closer than this are equal in TiDB and TiKV. MySQL compares them exactly.
     /// </summary>
-    private const double Tolerance = 1.0 / (1L << 52);
+    public const double Tolerance = 1.0 / (1L << 52);
 
     public static Json Null { get; } = new(JsonType.Literal, new byte[] { 0 });
 

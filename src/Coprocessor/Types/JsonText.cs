@@ -20,7 +20,7 @@ internal static class JsonText
 
     public static bool IsValid(ReadOnlyMemory<byte> text, EvalContext context)
     {
-        context.Allocate((long)UnescapingBytes * text.Length);
+        context.Spend(text.Length / 2);
         try
         {
             var reader = new Utf8JsonReader(Utf8Text.Repair(text, context).Span, _options);
@@ -32,9 +32,11 @@ internal static class JsonText
                     && !(reader.TryGetDouble(out var real) && double.IsFinite(real))
                 )
                     return false;
+                if (!reader.ValueIsEscaped)
+                    continue;
+                PayForUnescaping(reader.ValueSpan, context);
                 // Decoding throws for half of a surrogate pair.
-                if (reader.ValueIsEscaped)
-                    _ = reader.GetString();
+                _ = reader.GetString();
             }
 
             return true;
@@ -63,9 +65,10 @@ internal static class JsonText
     {
         if (text.Span is not [(byte)'"', .. var content, (byte)'"'])
             return text;
-        if (IsValid(text, context))
-            return Unescape(content);
-        throw Invalid();
+        if (!IsValid(text, context))
+            throw Invalid();
+        context.Allocate(content.Length);
+        return Unescape(content, context);
     }
 
     public static ReadOnlyMemory<byte> Format(Json json, EvalContext context)
@@ -87,7 +90,7 @@ internal static class JsonText
             _ when reader.CurrentDepth > Json.MaxDepth => throw Json.TooDeep(),
             JsonTokenType.StartObject => ReadObject(ref reader, context),
             JsonTokenType.StartArray => ReadArray(ref reader, context),
-            JsonTokenType.String => Json.OfString(Unescape(reader.ValueSpan), context),
+            JsonTokenType.String => Json.OfString(Unescape(reader.ValueSpan, context), context),
             JsonTokenType.Number when reader.TryGetInt64(out var signed) => Json.Of(JsonType.Integer, signed),
             JsonTokenType.Number when reader.TryGetUInt64(out var unsigned) => Json.Of(
                 JsonType.Unsigned,
@@ -106,7 +109,7 @@ internal static class JsonText
         var members = new SortedDictionary<byte[], Json>(Json.KeyOrder);
         while (reader.Read() && reader.TokenType != JsonTokenType.EndObject)
         {
-            var key = JsonEditor.CopyKey(Unescape(reader.ValueSpan), context);
+            var key = JsonEditor.CopyKey(Unescape(reader.ValueSpan, context), context);
             reader.Read();
             members[key] = ReadValue(ref reader, context);
         }
@@ -122,9 +125,17 @@ internal static class JsonText
         return Json.OfArray(elements, context);
     }
 
-    /// <summary>Resolves valid escapes. Unlike .NET's reader, it accepts invalid UTF-8.</summary>
-    private static byte[] Unescape(ReadOnlySpan<byte> text)
+    private static void PayForUnescaping(ReadOnlySpan<byte> text, EvalContext context)
     {
+        var mark = context.Budget.Bytes;
+        context.Allocate((long)UnescapingBytes * text.Length);
+        context.Budget.ReleaseSince(mark);
+    }
+
+    /// <summary>Resolves valid escapes. Unlike .NET's reader, it accepts invalid UTF-8.</summary>
+    private static byte[] Unescape(ReadOnlySpan<byte> text, EvalContext context)
+    {
+        PayForUnescaping(text, context);
         var output = new ArrayBufferWriter<byte>(text.Length + 1);
         StringBuilder? escaped = null;
         while (text.IndexOf((byte)'\\') is >= 0 and var plain)

@@ -48,7 +48,8 @@ internal sealed record GeneratedPlan(IMessage Request, params (byte[] Key, byte[
                 handler.Add(key, value);
             }
 
-            do BeginRow(handler.MemoryBytes);
+            var largestRowBytes = Pairs.Select(pair => pair.Value.Length).DefaultIfEmpty().Max();
+            do BeginRow(largestRowBytes);
             while (handler.Drain());
             return new(handler.Finish(TimeSpan.Zero), null, steps, bytes);
         }

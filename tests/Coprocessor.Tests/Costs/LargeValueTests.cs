@@ -1,3 +1,4 @@
+using TiKvActors.Coprocessor.Jobs;
 using TiKvActors.Coprocessor.Tipb;
 using TiKvActors.Coprocessor.Types;
 using static TiKvActors.Coprocessor.Tests.Costs.Plans;
@@ -20,6 +21,77 @@ public sealed class LargeValueTests
         Assert.All(documents, document => Assert.True(Contains(document, document)));
     }
 
+    [Theory]
+    [InlineData("""{"id":#}""", """{"id":#}""")]
+    [InlineData("""{"a":1,"id":#,"x":"y"}""", """{"a":1,"id":#}""")]
+    [InlineData("""{"a":{"b":["#",0]}}""", """{"a":{"b":"#"}}""")]
+    [InlineData("""{"#":{}}""", """{"#":{}}""")]
+    [InlineData("100000000000000#", "[100000000000000#]")]
+    public void Large_array_contains_parts_of_its_elements_in_any_order(string element, string part)
+    {
+        var ids = Many(8200, i => $"{10_000 + i}");
+        var whole = Fill(element);
+
+        Array.Reverse(ids);
+        Assert.True(Contains(whole, Fill(part)));
+        new Random(1).Shuffle(ids);
+        Assert.True(Contains(whole, Fill(part)));
+        ids[^1] = "99999";
+        Assert.False(Contains(whole, Fill(part)));
+
+        string Fill(string pattern) => ArrayOf(ids.Length, i => pattern.Replace("#", ids[i]));
+    }
+
+    [Fact]
+    public void Inner_array_can_be_searched_for_many_objects()
+    {
+        var whole = $"[{{\"a\":{ArrayOf(8000, i => $"{i}")}}}]";
+
+        Assert.True(Contains(whole, ArrayOf(8000, i => $"{{\"a\":{i}}}")));
+    }
+
+    [Fact]
+    public void Object_of_many_short_members_is_parsed()
+    {
+        var members = Many(270_000, i => $"\"{i:D7}\":{i}");
+        var parsed = Call(ScalarFuncSig.CastStringAsJson, DatumKind.Json, Column(0));
+
+        Assert.Equal(
+            members.Length,
+            Evaluate(ScalarFuncSig.JsonLengthSig, [parsed], $"{{{string.Join(',', members)}}}")
+        );
+    }
+
+    [Fact]
+    public void Stream_aggregation_counts_the_buffer_of_an_earlier_large_key()
+    {
+        var groups = new Executor
+        {
+            Tp = ExecType.TypeStreamAgg,
+            Aggregation = new() { GroupBy = { Column(0) } },
+        };
+        var plan = Scan(
+            [
+                [new byte[LargestRowBytes]],
+                ["small"],
+            ],
+            groups
+        );
+        var handler = CoprocessorHandler.Create(
+            CoprocessorHandler.DagType,
+            plan.Data,
+            seed: 1,
+            RecordedRequest.Now,
+            nonce: 1,
+            new RowBudget()
+        );
+
+        foreach (var (key, value) in plan.Pairs)
+            handler.Add(key, value);
+
+        Assert.InRange(handler.MemoryBytes, LargestRowBytes, 3 * LargestRowBytes);
+    }
+
     [Fact]
     public void Containment_is_the_same_for_few_and_for_many_elements()
     {
@@ -27,11 +99,12 @@ public sealed class LargeValueTests
         [
             .. """0 1e-20 2e-20 1 1.0 9007199254740992 9007199254740993 9007199254740992.0 "1" null true""".Split(' '),
             .. """[] [[1,null]] {} {"a":1} {"a":[1,2],"b":1}""".Split(' '),
+            .. """-0.0 0.9999999999999999 {"a":[]} {"a":{}} {"a":[{"b":1.0}]} {"a":{"b":1}}""".Split(' '),
         ];
         var random = new Random(1);
-        for (var round = 0; round < 500; round++)
+        for (var round = 0; round < 2000; round++)
         {
-            var whole = $"[{string.Join(',', random.GetItems(values, 8))}]";
+            var whole = $"[{string.Join(',', random.GetItems(values, 8))},\"{new string('x', 300)}\"]";
             var part = string.Join(',', random.GetItems(values, 2));
             Assert.Equal(Contains(whole, $"[{part}]"), Contains(whole, ArrayOf(20, _ => part)));
         }
