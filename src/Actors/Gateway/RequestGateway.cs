@@ -93,7 +93,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
         if (message is MemoryTrackedRequest metered)
             Handle(
                 metered.Request,
-                new ResponseMemory(metered.Memory, IsMetered: true),
+                new ResponseMemory(metered.Memory, IsMetered: true, Producer: _responses),
                 new Arrival(metered.ArrivedAt, metered.Tenant, metered.ObjectBytes)
             );
         else

@@ -16,7 +16,12 @@ namespace TiKvActors.Actors.Gateway;
 /// True if the sender releases the memory (<see cref="MemoryTrackedRequest"/>). Otherwise it is released when the
 /// response is sent.
 /// </param>
-internal readonly record struct ResponseMemory(ResponseQuota.Account Account, bool IsMetered);
+/// <param name="Producer">The gateway's account: see <see cref="ResponseQuota.Reservation.Producer"/>.</param>
+internal readonly record struct ResponseMemory(
+    ResponseQuota.Account Account,
+    bool IsMetered,
+    ResponseQuota.Account? Producer = null
+);
 
 /// <summary>Reserves the memory of one response.</summary>
 internal abstract class MemoryReservingResponder(ResponseMemory memory) : IResponder
@@ -41,11 +46,13 @@ internal abstract class MemoryReservingResponder(ResponseMemory memory) : IRespo
         if (HeapMonitor.OfProcess.IsNearlyFull())
             return false;
         Reservation ??= memory.Account.Open(Keyspace, CanWait);
+        Reservation?.Producer = memory.Producer;
         return Reservation?.TryGrow(bytes) == true;
     }
 
     protected void ReleaseUnused(IMessage response)
     {
+        Reservation?.DetachProducer();
         if (response is IRegionResponse { RegionError: not null })
             Reservation?.Dispose();
         else

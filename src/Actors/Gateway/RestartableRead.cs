@@ -63,7 +63,7 @@ internal sealed class RestartableRead(
     {
         if (memory.Reservation!.TryDequeue())
             start(this);
-        else if (now >= waitsUntil || memory.Reservation.IsDisposed)
+        else if (now >= waitsUntil || IsCanceled)
             Refuse();
         else
             return false;

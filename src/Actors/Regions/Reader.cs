@@ -16,6 +16,9 @@ namespace TiKvActors.Actors.Regions;
 /// <param name="index">The reader's index in its pool.</param>
 internal sealed class Reader(MonotonicClock clock, QueueLength queue, ReaderPool pool, int index) : UntypedActor
 {
+    /// <summary>Lets the store recognize a failed reader. It is restarted, because its pool still uses it.</summary>
+    public const string NamePrefix = "reader-";
+
     /// <param name="Snapshot">Released once for this message.</param>
     /// <param name="Tasks">Several gets, or one scan.</param>
     public sealed record Read(SharedSnapshot Snapshot, IReadOnlyList<ReadTask> Tasks, IActorRef Peer);
@@ -30,31 +33,55 @@ internal sealed class Reader(MonotonicClock clock, QueueLength queue, ReaderPool
         switch (message)
         {
             case Read read:
-                foreach (var task in read.Tasks)
-                {
-                    if (ReadExecutor.Execute(task, read.Snapshot.Data, clock, _events) is { } failed)
-                        read.Peer.Tell(failed);
-                }
-
-                if (read.Tasks is [{ Request.HasNextSlice: true }])
-                {
-                    pool.Finish(index, unfinished: read);
-                    break;
-                }
-
-                read.Snapshot.Release();
-                queue.Leave(read.Tasks.Count);
-                pool.Finish(index);
+                Execute(read);
                 break;
             case Decide decide:
-                decide.Peer.Tell(ReadExecutor.Execute(decide.Tasks, decide.Snapshot.Data, clock, _events));
-                decide.Snapshot.Release();
-                queue.Leave(decide.Tasks.Count);
-                pool.Finish(index);
+                Execute(decide);
                 break;
             default:
                 Unhandled(message);
                 break;
         }
+    }
+
+    private void Execute(Read read)
+    {
+        var hasNextSlice = false;
+        try
+        {
+            foreach (var task in read.Tasks)
+            {
+                if (ReadExecutor.Execute(task, read.Snapshot.Data, clock, _events) is { } failed)
+                    read.Peer.Tell(failed);
+            }
+
+            hasNextSlice = read.Tasks is [{ Request.HasNextSlice: true }];
+        }
+        finally
+        {
+            if (hasNextSlice)
+                pool.Finish(index, unfinished: read);
+            else
+                Finish(read.Snapshot, read.Tasks.Count);
+        }
+    }
+
+    private void Execute(Decide decide)
+    {
+        try
+        {
+            decide.Peer.Tell(ReadExecutor.Execute(decide.Tasks, decide.Snapshot.Data, clock, _events));
+        }
+        finally
+        {
+            Finish(decide.Snapshot, decide.Tasks.Count);
+        }
+    }
+
+    private void Finish(SharedSnapshot snapshot, int tasks)
+    {
+        snapshot.Release();
+        queue.Leave(tasks);
+        pool.Finish(index);
     }
 }

@@ -1,6 +1,4 @@
 using Akka.Actor;
-using TiKvActors.Protocol.Keys;
-using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions.Stores;
 
 namespace TiKvActors.Actors.Regions;
@@ -17,7 +15,7 @@ internal sealed class ReaderPool : IDisposable
     public const int SpareReaders = 4;
 
     private readonly Lock _gate = new();
-    private readonly FairScheduler<Tenant, object> _scheduler;
+    private readonly FairScheduler<ReadTenant, object> _scheduler;
     private readonly IActorRef[] _readers;
     private readonly IActorRef _deadLetters;
     private bool _isDisposed;
@@ -30,15 +28,8 @@ internal sealed class ReaderPool : IDisposable
         _readers = [.. Enumerable.Range(0, readers + SpareReaders).Select(index => startReader(this, index))];
     }
 
-    /// <summary>
-    /// Coprocessor plans count as a tenant of their own. They must not delay their keyspace's other scans, because
-    /// garbage collection waits for those in all keyspaces.
-    /// </summary>
-    private readonly record struct Tenant(KeyspaceId? Keyspace, bool IsPlan);
-
-    public void Submit(object message, Region region, bool isPlan = false)
+    public void Submit(object message, ReadTenant tenant)
     {
-        var tenant = new Tenant(KeyspaceKeys.IdOfRegionKey(region.StartKey.Span), isPlan);
         IActorRef? recipient = null;
         lock (_gate)
         {

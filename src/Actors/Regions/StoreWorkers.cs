@@ -2,6 +2,7 @@ using Akka.Actor;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Dispatchers;
 using TiKvActors.Protocol.Eraftpb;
+using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Feeds;
 using TiKvActors.Regions.Peers;
@@ -72,12 +73,8 @@ internal sealed class StoreWorkers : IDisposable
         var hasher = host.ActorOf(BlockingIoWorker.Props(), "hasher");
         _appliers = new([.. Enumerable.Range(1, settings.Store.Appliers).Select(StartApplier)]);
 
-        _pointReaders = StartReaders(
-            "point-reader",
-            settings.Store.PointReaders,
-            "tikv.internal.dispatchers.point-read"
-        );
-        _scanReaders = StartReaders("scan-reader", settings.Store.ScanReaders, "tikv.internal.dispatchers.scan-read");
+        _pointReaders = StartReaders("point", settings.Store.PointReaders, "tikv.internal.dispatchers.point-read");
+        _scanReaders = StartReaders("scan", settings.Store.ScanReaders, "tikv.internal.dispatchers.scan-read");
         _rowMemory = new RowMemory(
             settings.Budget.ComputedRowBytes,
             settings.Store.ScanReaders + ReaderPool.SpareReaders
@@ -101,7 +98,7 @@ internal sealed class StoreWorkers : IDisposable
             IActorRef StartReader(ReaderPool pool, int index)
             {
                 var props = Props.Create(() => new Reader(store.Clock, queues.Reading, pool, index));
-                return host.ActorOf(props.WithDispatcher(dispatcher), $"{name}-{index + 1}");
+                return host.ActorOf(props.WithDispatcher(dispatcher), $"{Reader.NamePrefix}{name}-{index + 1}");
             }
         }
 
@@ -149,11 +146,11 @@ internal sealed class StoreWorkers : IDisposable
             return;
         _queues.Reading.Enter(reads.Count + decisions.Count);
         var points = new List<ReadTask>(reads.Count);
-        var scans = 0;
+        var unbatched = 0;
         foreach (var task in reads)
         {
-            if (task.Request.IsScan)
-                scans++;
+            if (RunsAlone(task.Request, task.Request.IsScan))
+                unbatched++;
             else
                 points.Add(task);
         }
@@ -161,32 +158,32 @@ internal sealed class StoreWorkers : IDisposable
         var lookups = new List<EvaluateCommandTask>(decisions.Count);
         foreach (var task in decisions)
         {
-            if (task.Request.IsScan)
-                scans++;
+            if (RunsAlone(task.Request, task.Request.IsScan))
+                unbatched++;
             else
                 lookups.Add(task);
         }
 
-        var users = scans + (points.Count > 0 ? 1 : 0) + (lookups.Count > 0 ? 1 : 0);
+        var users = unbatched + (points.Count > 0 ? 1 : 0) + (lookups.Count > 0 ? 1 : 0);
         var snapshot = new SharedSnapshot(_engine.NewSnapshot(), users, _snapshots);
         if (points.Count > 0)
-            _pointReaders.Submit(new Reader.Read(snapshot, points, peer), points[0].Region);
+            Submit(new Reader.Read(snapshot, points, peer));
         if (lookups.Count > 0)
-            _pointReaders.Submit(new Reader.Decide(snapshot, lookups, peer), lookups[0].Region);
-        if (scans == 0)
+            Submit(new Reader.Decide(snapshot, lookups, peer));
+        if (unbatched == 0)
             return;
         foreach (var task in reads)
         {
-            var plan = task.Request as CoprocessorRead;
-            plan?.RowMemory = _rowMemory;
-            if (task.Request.IsScan)
-                _scanReaders.Submit(new Reader.Read(snapshot, [task], peer), task.Region, isPlan: plan is not null);
+            if (task.Request is CoprocessorRead plan)
+                plan.RowMemory = _rowMemory;
+            if (RunsAlone(task.Request, task.Request.IsScan))
+                Submit(new Reader.Read(snapshot, [task], peer));
         }
 
         foreach (var task in decisions)
         {
-            if (task.Request.IsScan)
-                _scanReaders.Submit(new Reader.Decide(snapshot, [task], peer), task.Region);
+            if (RunsAlone(task.Request, task.Request.IsScan))
+                Submit(new Reader.Decide(snapshot, [task], peer));
         }
     }
 
@@ -235,5 +232,23 @@ internal sealed class StoreWorkers : IDisposable
         _pointReaders.Dispose();
         _scanReaders.Dispose();
         _hashes.Dispose();
+    }
+
+    /// <summary>A node's request joins no batch, because it has another <see cref="ReadTenant"/>.</summary>
+    private static bool RunsAlone(RegionRequest request, bool isScan) =>
+        isScan || request.Context.Sender == RequestSender.Node;
+
+    private void Submit(Reader.Read message)
+    {
+        var first = message.Tasks[0];
+        var readers = first.Request.IsScan ? _scanReaders : _pointReaders;
+        readers.Submit(message, ReadTenant.Of(first.Request.Context, first.Region, first.Request is KvScanLock));
+    }
+
+    private void Submit(Reader.Decide message)
+    {
+        var first = message.Tasks[0];
+        var readers = first.Request.IsScan ? _scanReaders : _pointReaders;
+        readers.Submit(message, ReadTenant.Of(first.Request.Context, first.Region));
     }
 }

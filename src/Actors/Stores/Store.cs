@@ -42,9 +42,12 @@ internal sealed class Store(
     private sealed class ChildStrategy() : OneForOneStrategy(_ => Directive.Stop)
     {
         protected override Directive Handle(IActorRef child, Exception exception) =>
-            child.Path.Name is FeedsName or LocksName && exception is not ActorInitializationException
+            IsRestartable(child.Path.Name) && exception is not ActorInitializationException
                 ? Directive.Restart
                 : Directive.Stop;
+
+        private static bool IsRestartable(string name) =>
+            name is FeedsName or LocksName || name.StartsWith(Reader.NamePrefix, StringComparison.Ordinal);
     }
 
     private const string FeedsName = "feeds";

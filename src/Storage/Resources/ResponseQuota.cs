@@ -85,7 +85,12 @@ internal sealed class ResponseQuota(long limitBytes)
             {
                 _isDisposed = true;
                 foreach (var reservation in _open?.ToArray() ?? [])
-                    reservation.Dispose();
+                {
+                    if (reservation.Producer is { IsDisposed: false } producer)
+                        reservation.Abandon(producer._open ??= []);
+                    else
+                        reservation.Dispose();
+                }
             }
         }
     }
@@ -109,6 +114,14 @@ internal sealed class ResponseQuota(long limitBytes)
         public long Bytes { get; private set; }
 
         public bool IsDisposed { get; private set; }
+
+        /// <summary>
+        /// The account that inherits the reservation if the call ends before the request is answered. A canceled plan
+        /// keeps its memory until its next turn on a reader.
+        /// </summary>
+        public Account? Producer { get; set; }
+
+        private bool IsAbandoned { get; set; }
 
         /// <summary>A response that can't wait has a single value, or is a part of a routed request.</summary>
         private long MaxOrdinaryBytes => canWait ? 1 << 20 : 16 << 20;
@@ -185,6 +198,27 @@ internal sealed class ResponseQuota(long limitBytes)
             }
         }
 
+        /// <summary>Called when the request is answered. Releases the memory if the call has ended.</summary>
+        public void DetachProducer()
+        {
+            lock (quota._gate)
+            {
+                Producer = null;
+                if (IsAbandoned)
+                    Dispose();
+            }
+        }
+
+        /// <summary>Moves the reservation to those of its producer. The caller must hold the lock.</summary>
+        public void Abandon(HashSet<Reservation> openOfProducer)
+        {
+            IsAbandoned = true;
+            LeaveQueue();
+            open.Remove(this);
+            open = openOfProducer;
+            open.Add(this);
+        }
+
         private bool TryResize(long bytes)
         {
             var more = bytes - Bytes;
@@ -193,7 +227,7 @@ internal sealed class ResponseQuota(long limitBytes)
                 bytes <= MaxOrdinaryBytes
                     ? tenant.OrdinaryBytes - Bytes <= free
                     : (tenant.Bytes + more) / LargeShare <= free && quota.IsNext(tenant, ticket, more);
-            if (IsDisposed || !fits)
+            if (IsDisposed || IsAbandoned || !fits)
                 return false;
             Resize(bytes);
             return true;

@@ -18,6 +18,31 @@ public sealed class UnaryResponderTests
         GC.KeepAlive(responder);
     }
 
+    [Theory]
+    [InlineData("cancel", "respond")]
+    [InlineData("respond", "cancel")]
+    [InlineData("cancel", "stop")]
+    [InlineData("stop", "cancel")]
+    public void Memory_stays_reserved_until_both_the_call_and_the_work_have_ended(string first, string second)
+    {
+        var quota = new ResponseQuota(1 << 20);
+        using var call = quota.OpenAccount();
+        using var gateway = quota.OpenAccount();
+        var responder = new UnaryResponder(new Requester(), new ResponseMemory(call, IsMetered: true, gateway));
+        var steps = new Dictionary<string, Action>
+        {
+            ["cancel"] = call.Dispose,
+            ["respond"] = () => responder.Respond(new RawScanResponse()),
+            ["stop"] = gateway.Dispose,
+        };
+        Assert.True(responder.TryReserve(1000));
+
+        steps[first]();
+        Assert.Equal(1000, quota.Bytes);
+        steps[second]();
+        Assert.Equal(0, quota.Bytes);
+    }
+
     [MethodImpl(MethodImplOptions.NoInlining)]
     private static (UnaryResponder, WeakReference) AnswerAnAsk(ResponseQuota.Account account)
     {

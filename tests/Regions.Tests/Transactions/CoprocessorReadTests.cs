@@ -244,16 +244,44 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         var large = Match(rows: 1, "a", new string('b', 2000));
         var tooLarge = Match(rows: 1, "a", new string('b', 3500));
 
-        Assert.True(_rowMemory.TryAcquire(new KeyspaceId(1), TimeSpan.Zero));
-        Assert.False(_rowMemory.TryAcquire(new KeyspaceId(1), TimeSpan.Zero));
+        Assert.True(_rowMemory.WaitFor(_rowMemory.Request(new KeyspaceId(1)), TimeSpan.Zero));
+        Assert.False(_rowMemory.WaitFor(_rowMemory.Request(new KeyspaceId(1)), TimeSpan.Zero));
         Assert.NotEmpty(Respond(large).Data);
         Assert.Contains("the limit is 1 MiB", Respond(tooLarge).OtherError);
 
-        Assert.True(_rowMemory.TryAcquire(new KeyspaceId(2), TimeSpan.Zero));
+        var last = _rowMemory.Request(new KeyspaceId(2));
+        Assert.True(_rowMemory.WaitFor(last, TimeSpan.Zero));
         Assert.NotEmpty(Respond(small).Data);
         Assert.NotNull(Respond(large, deadline: _clock.Now + TimeSpan.FromMilliseconds(10)).RegionError);
-        _rowMemory.Release(new KeyspaceId(2));
+        _rowMemory.Release(last);
         Assert.NotEmpty(Respond(large).Data);
+    }
+
+    [Fact]
+    public void Permits_are_granted_in_order_and_data_outside_keyspaces_may_use_all()
+    {
+        var memory = new RowMemory(totalBytes: 3 << 20, readers: 8);
+        KeyspaceId?[] keyspaces = [null, null, new KeyspaceId(1), new KeyspaceId(2)];
+        var permits = Array.ConvertAll(keyspaces, memory.Request);
+
+        memory.Release(permits[0]);
+        permits[0] = memory.Request(null);
+
+        Assert.Equal([false, true, true, false], permits.Select(permit => memory.WaitFor(permit, TimeSpan.Zero)));
+    }
+
+    [Fact]
+    public void Computed_groups_do_not_raise_the_work_limit_of_a_row()
+    {
+        var request = Scan(isDescending: false, (0, 1));
+        var plan = DAGRequest.Parser.ParseFrom(request.Data);
+        var megabyte = Apply(ScalarFuncSig.Replace, new string('a', 1000), "a", new string('a', 1000));
+        plan.Executors.Add(new Executor { Aggregation = new() { GroupBy = { megabyte } } });
+        request.Data = plan.ToByteString();
+        var costly = Apply(ScalarFuncSig.RegexpSubstrSig, "(a?){1000}b");
+        costly.Children.Insert(0, megabyte);
+
+        Assert.Matches(@"the limit is 6\d{7} steps", Respond(Project(request, costly)).OtherError);
     }
 
     [Fact]

@@ -60,6 +60,7 @@ internal sealed class CoprocessorRead : SnapshotRead
     private CoprocessorHandler? _handler;
     private RowGuard? _guard;
     private int _current;
+    private int _largestRowBytes;
     private byte[] _keyBuffer = [];
     private long _handlerBytes;
     private long _reservedBytes;
@@ -236,7 +237,7 @@ internal sealed class CoprocessorRead : SnapshotRead
 
     private bool Drain()
     {
-        Budget.BeginRow(_reservedBytes);
+        Budget.BeginRow(_largestRowBytes);
         return _handler!.Drain();
     }
 
@@ -341,6 +342,7 @@ internal sealed class CoprocessorRead : SnapshotRead
 
         _scanned.ProcessedVersions++;
         Budget.BeginRow(row.Value!.Length);
+        _largestRowBytes = Math.Max(_largestRowBytes, row.Value.Length);
         var wantsMore = _handler!.Add(tableKey, row.Value.Memory);
         if (!TryReserve(_handler.MemoryBytes))
             return Outcome.Failed;

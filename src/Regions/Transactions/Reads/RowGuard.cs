@@ -15,7 +15,7 @@ internal sealed class RowGuard
     private readonly RowMemory? _memory;
     private readonly KeyspaceId? _keyspace;
     private readonly Func<bool> _isAbandoned;
-    private bool _hasPermit;
+    private RowMemory.Permit? _permit;
 
     /// <param name="memory">Null if rows need no permit.</param>
     public RowGuard(RowMemory? memory, KeyspaceId? keyspace, Func<bool> isAbandoned)
@@ -31,18 +31,20 @@ internal sealed class RowGuard
 
     public void EndSlice()
     {
-        if (_hasPermit)
-            _memory!.Release(_keyspace);
-        _hasPermit = false;
+        if (_permit is not null)
+            _memory!.Release(_permit);
+        _permit = null;
     }
 
     private void Check(RowBudget budget)
     {
         while (!_isAbandoned())
         {
-            if (_hasPermit || _memory is null || budget.PeakBytes <= _memory.BytesWithoutPermit)
+            if (_memory is null || budget.PeakBytes <= _memory.BytesWithoutPermit)
                 return;
-            _hasPermit = _memory.TryAcquire(_keyspace, _checkInterval);
+            _permit ??= _memory.Request(_keyspace);
+            if (_memory.WaitFor(_permit, _checkInterval))
+                return;
         }
 
         throw new OperationCanceledException();

@@ -12,9 +12,10 @@ internal sealed class RowMemory
     private const long LargestRowBytes = 128 << 20;
 
     private readonly object _gate = new();
-    private readonly List<KeyspaceId?> _holders = [];
+    private readonly List<Permit> _granted = [];
+    private readonly List<Permit> _waiting = [];
 
-    /// <summary>Half of all permits.</summary>
+    /// <summary>Half of all permits. Data outside keyspaces belongs to no tenant, and may use all.</summary>
     private readonly long _permitsPerKeyspace;
 
     public RowMemory(long totalBytes, int readers)
@@ -29,29 +30,54 @@ internal sealed class RowMemory
 
     public long MaxRowBytes { get; }
 
-    /// <summary>Takes a permit. If none is free, it waits until one is released, or for a timeout.</summary>
-    public bool TryAcquire(KeyspaceId? keyspace, TimeSpan timeout)
+    /// <summary>Queues for a permit. The caller must release it, even if it was never granted.</summary>
+    public Permit Request(KeyspaceId? keyspace)
+    {
+        var permit = new Permit(keyspace);
+        lock (_gate)
+        {
+            _waiting.Add(permit);
+            GrantNext();
+        }
+
+        return permit;
+    }
+
+    /// <returns>True if the permit is granted. False may be returned before the timeout.</returns>
+    public bool WaitFor(Permit permit, TimeSpan timeout)
     {
         lock (_gate)
         {
-            if (!HasPermitFor(keyspace))
+            if (!_granted.Contains(permit))
                 Monitor.Wait(_gate, timeout);
-            if (!HasPermitFor(keyspace))
-                return false;
-            _holders.Add(keyspace);
-            return true;
+            return _granted.Contains(permit);
         }
     }
 
-    public void Release(KeyspaceId? keyspace)
+    public void Release(Permit permit)
     {
         lock (_gate)
         {
-            _holders.Remove(keyspace);
-            Monitor.PulseAll(_gate);
+            _waiting.Remove(permit);
+            _granted.Remove(permit);
+            GrantNext();
         }
     }
 
-    private bool HasPermitFor(KeyspaceId? keyspace) =>
-        _holders.Count < 2 * _permitsPerKeyspace && _holders.Count(holder => holder == keyspace) < _permitsPerKeyspace;
+    private void GrantNext()
+    {
+        if (_granted.Count == 2 * _permitsPerKeyspace || _waiting.Find(IsWithinShare) is not { } next)
+            return;
+        _waiting.Remove(next);
+        _granted.Add(next);
+        Monitor.PulseAll(_gate);
+    }
+
+    private bool IsWithinShare(Permit permit) =>
+        permit.Keyspace is null || _granted.Count(other => other.Keyspace == permit.Keyspace) < _permitsPerKeyspace;
+
+    internal sealed class Permit(KeyspaceId? keyspace)
+    {
+        public KeyspaceId? Keyspace => keyspace;
+    }
 }
