@@ -21,6 +21,9 @@ internal static class RequestCost
     /// <summary>Returns the bytes of the objects for a request's keys, pairs and ranges.</summary>
     public static long OfElements(IRegionRequest request)
     {
+        // The most frequent requests have no lists.
+        if (request is RawGetRequest or GetRequest or RawPutRequest)
+            return 0;
         var count = 0L;
         foreach (var list in _lists.GetOrAdd(request.GetType(), static (_, r) => ListsOf(r.Descriptor), request))
             count += ((ICollection)list.GetValue(request)).Count;

@@ -259,7 +259,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
             }
 
             var admission = _admission.For(arrival.Tenant);
-            if (!admission.TryEnter(bytes, leavesRoom: IsBacklogged(message)))
+            if (!admission.TryEnter(bytes, LeavesRoom(message, bytes, arrival.Tenant)))
             {
                 responder.Respond(Busy(message, $"this node already has {_admission.InFlight} requests in progress"));
                 return;
@@ -375,6 +375,20 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
     }
 
     /// <summary>
+    /// Returns whether a request must leave the last part of the limits free. Tenants that could keep requests there
+    /// would shut out all writes, so they get it only for short requests that end soon.
+    /// </summary>
+    internal static bool LeavesRoom(IRegionRequest message, long bytes, string? tenant)
+    {
+        if (IsBacklogged(message))
+            return true;
+        if (tenant is null)
+            return false;
+        var maxBytes = KvAccessRule.FinishesTransaction(message) ? 256 << 10 : 16 << 10;
+        return bytes > maxBytes || message is RawChecksumRequest;
+    }
+
+    /// <summary>
     /// Returns whether an overloaded store has many such requests. They must not crowd out gets, commits and deletions.
     /// </summary>
     private static bool IsBacklogged(IRegionRequest message) =>
@@ -484,7 +498,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
         bool repeatsWrites
     )
     {
-        if (RequestFactory.Check(message, scope.Mode) is { } refusal)
+        if ((RequestRouter.CheckContext(message) ?? RequestFactory.Check(message, scope.Mode)) is { } refusal)
         {
             scope.Responder.Respond(scope.Fail(message, refusal));
             return;
@@ -498,7 +512,8 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
                 scope.MaxResponseBytes,
                 scope.TryReserveRow,
                 timeline?.Trace?.TraceParent,
-                repeatsWrites
+                repeatsWrites,
+                () => scope.Responder.IsCanceled
             )
             .PipeTo(
                 Self,

@@ -26,6 +26,9 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
 
     private const int MaxPartRows = 16_384;
 
+    /// <summary>Each part copies the context. This allows about 1,800 resolved locks.</summary>
+    private const int MaxContextBytes = 16 << 10;
+
     private readonly RegionRouter _raw = transport.NewRouter(new RawKeySpace(mode, KeyspaceId.Default));
     private readonly RegionRouter _txn = transport.NewRouter(new TxnKeySpace(mode, KeyspaceId.Default));
 
@@ -40,6 +43,15 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     /// <param name="Context">The context of the request. Each part gets a copy of it.</param>
     private sealed record RoutedCall(Call Call, RegionRouter Regions, Context Context, Func<int, bool>? TryReserveRow)
     {
+        public Func<bool>? IsCanceled { get; init; }
+
+        /// <exception cref="RegionCallException">The client has left.</exception>
+        public void ThrowIfCanceled()
+        {
+            if (IsCanceled?.Invoke() == true)
+                throw new RegionCallException(RegionErrors.DeadlineExceeded());
+        }
+
         /// <summary>Reserves memory for a row that is kept until all parts have been answered.</summary>
         /// <exception cref="RegionCallException">The node has no memory to spare.</exception>
         public void ReserveRow(int bytes)
@@ -68,12 +80,14 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     /// Whether a put or a deletion is sent again if its response is lost, as clients do. Otherwise its outcome is
     /// unknown.
     /// </param>
+    /// <param name="isCanceled">Whether the client has left. A read then stops before its next part.</param>
     public async Task<IMessage> RouteAsync(
         IRegionRequest request,
         int maxResponseBytes,
         Func<int, bool>? tryReserveRow = null,
         string? traceParent = null,
-        bool repeatsWrites = false
+        bool repeatsWrites = false,
+        Func<bool>? isCanceled = null
     )
     {
         var asked = request.Context?.MaxExecutionDurationMs ?? 0;
@@ -97,9 +111,19 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         context.TraceParent = traceParent ?? context.TraceParent;
         if (context.Sender == RequestSender.Client)
             context.Sender = RequestSender.LocalSubrequest;
+        // Raw requests can have the most parts, and ignore locks. A copy of a list has the same capacity.
+        if (regions == _raw)
+        {
+            context.ResolvedLocks.Clear();
+            context.ResolvedLocks.Capacity = 0;
+            context.CommittedLocks.Clear();
+            context.CommittedLocks.Capacity = 0;
+        }
+
+        var routed = new RoutedCall(call, regions, context, tryReserveRow) { IsCanceled = isCanceled };
         try
         {
-            return await RouteAsync(new RoutedCall(call, regions, context, tryReserveRow), request, maxResponseBytes);
+            return await RouteAsync(routed, request, maxResponseBytes);
         }
         catch (SubrequestFailedException e)
         {
@@ -110,6 +134,12 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
             return RequestScope.Fail(request, e.Error);
         }
     }
+
+    /// <returns>Why a request can't be routed; null if it can.</returns>
+    public static string? CheckContext(IRegionRequest request) =>
+        request.Context?.CalculateSize() > MaxContextBytes
+            ? $"request too large: the context of a request without a region is limited to {MaxContextBytes} bytes"
+            : null;
 
     public static bool IsWrite(IRegionRequest request) =>
         request
@@ -195,6 +225,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         var leftBytes = maxResponseBytes;
         while (result.Rows.Count < request.Limit && !cursor.IsDone)
         {
+            call.ThrowIfCanceled();
             var region = await cursor.LocateAsync(call.Regions, call.Call);
             var limit = Math.Min(request.Limit - (uint)result.Rows.Count, MaxPartRows);
             // The response needs space for the key at which the scan continues.
@@ -287,6 +318,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
 
         async Task<IReadOnlyList<BatchKey>> GetAsync(Call attempt, CachedRegion region, IReadOnlyList<BatchKey> batch)
         {
+            call.ThrowIfCanceled();
             var part = await call.Regions.TryAsync<IPairsResponse>(attempt, region, () =>
                 call.WithContext(build(batch.Select(i => i.RequestKey)), maxResponseBytes)
             );
@@ -402,6 +434,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
                     },
                 part =>
                 {
+                    call.ThrowIfCanceled();
                     sum.Checksum ^= part.Checksum;
                     sum.TotalKvs += part.TotalKvs;
                     sum.TotalBytes += part.TotalBytes;

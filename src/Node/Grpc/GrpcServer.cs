@@ -119,7 +119,8 @@ internal sealed class GrpcServer : IAsyncDisposable
             return admission.ServeAsync(context, serve, mayLeaveUnread: grpc.Method.Type == MethodType.DuplexStreaming);
         if (context.Features.Get<IHttpMaxRequestBodySizeFeature>() is { IsReadOnly: false } limit)
             limit.MaxRequestBodySize = MaxHttpBodyBytes;
-        return admission.ServeAsync(context, serve, mayLeaveUnread: true);
+        var hasBody = context.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody ?? true;
+        return admission.ServeAsync(context, serve, mayLeaveUnread: hasBody);
     }
 
     /// <summary>

@@ -132,7 +132,7 @@ internal sealed record GrpcService(ServiceDescriptor Descriptor, Action<ServiceB
             var reader = new RequestReader(http, account, settings.MaxReceiveBytes, settings.Admission.Time);
             http.Response.RegisterForDispose(reader);
             http.Features.Set(reader);
-            account.TakeBuffers(PortAdmission.CallBytes);
+            account.TakeBuffers(PortAdmission.CallBytes, PortAdmission.NewCallsShare);
             return reader;
         }
     }

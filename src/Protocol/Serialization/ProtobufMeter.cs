@@ -14,6 +14,7 @@ namespace TiKvActors.Protocol.Serialization;
 internal sealed class ProtobufMeter
 {
     private const int DefaultMaxDepth = 100;
+    private const int SmallTags = 512;
 
     // Sizes on a 64-bit runtime.
     private const int SlotBytes = 8;
@@ -29,6 +30,9 @@ internal sealed class ProtobufMeter
     private static readonly ConcurrentDictionary<MessageDescriptor, ProtobufMeter> _meters = new();
 
     private readonly FrozenDictionary<int, Field> _fieldsByTag;
+
+    /// <summary>Nearly all tags are small, and an array finds them faster.</summary>
+    private readonly Field?[] _fieldsBySmallTag;
     private readonly int _instanceBytes;
 
     private ProtobufMeter(MessageDescriptor message)
@@ -36,11 +40,18 @@ internal sealed class ProtobufMeter
         Descriptor = message;
         var fields = message.Fields.InFieldNumberOrder();
         _fieldsByTag = fields.SelectMany(EncodingsOf).ToFrozenDictionary(field => field.Tag);
+        var smallTags = _fieldsByTag.Keys.Where(tag => tag < SmallTags).DefaultIfEmpty().Max() + 1;
+        _fieldsBySmallTag = [.. Enumerable.Range(0, smallTags).Select(tag => _fieldsByTag.GetValueOrDefault(tag))];
         var slots = fields.Count(field => field.RealContainingOneof is null) + (2 * message.RealOneofCount);
         _instanceBytes = EmptyMessageBytes + (slots * SlotBytes) + (fields.Count(f => f.IsRepeated) * EmptyListBytes);
     }
 
     public MessageDescriptor Descriptor { get; }
+
+    /// <summary>
+    /// Discards unknown fields. The library would keep them in a hash table by number, which a client can make collide.
+    /// </summary>
+    public MessageParser DiscardingParser => field ??= Descriptor.Parser.WithDiscardUnknownFields(true);
 
     public static ProtobufMeter Of(MessageDescriptor message) => _meters.GetOrAdd(message, static m => new(m));
 
@@ -64,7 +75,8 @@ internal sealed class ProtobufMeter
         while (!bytes.IsEmpty && total <= limit)
         {
             var tag = ProtobufFields.Read(ref bytes, out var content);
-            if (!_fieldsByTag.TryGetValue(tag, out var field))
+            var field = (uint)tag < _fieldsBySmallTag.Length ? _fieldsBySmallTag[tag] : null;
+            if (field is null && !_fieldsByTag.TryGetValue(tag, out field))
             {
                 total += keepsUnknownFields ? UnknownFieldBytes : SlotBytes;
                 continue;

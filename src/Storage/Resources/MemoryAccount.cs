@@ -8,15 +8,17 @@ namespace TiKvActors.Storage.Resources;
 internal sealed class MemoryAccount(MemoryQuota quota) : IDisposable
 {
     private readonly Lock _gate = new();
+    private MemoryQuota _quota = quota;
     private long _bytes;
     private bool _isDisposed;
 
+    /// <param name="ofShare">See <see cref="MemoryQuota.TryTake"/>.</param>
     /// <returns>False if the quota has not enough free bytes, or the account is disposed.</returns>
-    public bool TryTake(long bytes)
+    public bool TryTake(long bytes, double ofShare = 1)
     {
         lock (_gate)
         {
-            if (_isDisposed || !quota.TryTake(bytes))
+            if (_isDisposed || !_quota.TryTake(bytes, ofShare: ofShare))
                 return false;
             _bytes += bytes;
             return true;
@@ -33,7 +35,21 @@ internal sealed class MemoryAccount(MemoryQuota quota) : IDisposable
             if (_isDisposed)
                 return;
             _bytes -= bytes;
-            quota.Release(bytes);
+            _quota.Release(bytes);
+        }
+    }
+
+    /// <summary>Moves the account and its reserved bytes to another quota.</summary>
+    /// <returns>False if they don't fit there.</returns>
+    public bool TryMoveTo(MemoryQuota other)
+    {
+        lock (_gate)
+        {
+            if (_bytes > 0 && !other.TryTake(_bytes))
+                return false;
+            _quota.Release(_bytes);
+            _quota = other;
+            return true;
         }
     }
 
@@ -42,7 +58,7 @@ internal sealed class MemoryAccount(MemoryQuota quota) : IDisposable
         lock (_gate)
         {
             if (_bytes > 0)
-                quota.Release(_bytes);
+                _quota.Release(_bytes);
             _bytes = 0;
             _isDisposed = true;
         }

@@ -5,36 +5,36 @@ namespace TiKvActors.Storage.Resources;
 /// </summary>
 internal sealed class MemoryQuota(long limitBytes)
 {
-    /// <summary>A share may hold this many times the bytes that remain free.</summary>
-    private const int ShareFactor = 3;
-
     private MemoryQuota? _whole;
+    private double _fraction = 1;
     private long _bytes;
 
     /// <summary>The bytes that are taken now.</summary>
     public long Bytes => Volatile.Read(ref _bytes);
 
     /// <summary>The most bytes that can ever be taken.</summary>
-    public long Capacity => _whole is null ? limitBytes : limitBytes / (ShareFactor + 1) * ShareFactor;
+    public long Capacity => _whole is null ? limitBytes : (long)(limitBytes * _fraction);
 
     /// <summary>
-    /// Creates one tenant's share of this quota. It can take three quarters of what all others leave, so some memory
+    /// Creates one tenant's share of this quota. It can take a fraction of what all others leave, so some memory
     /// always remains for the next tenant. See Choudhury and Hahne, "Dynamic Queue Length Thresholds for Shared-Memory
     /// Packet Switches" (1998).
     /// </summary>
-    public MemoryQuota CreateShare() => new(limitBytes) { _whole = this };
+    public MemoryQuota CreateShare(double fraction = 0.75) => new(limitBytes) { _whole = this, _fraction = fraction };
 
     /// <param name="upTo">
     /// The fraction of the quota that may be taken afterwards. The rest is left to more urgent users.
     /// </param>
+    /// <param name="ofShare">The fraction of a share that may be taken afterwards, however small the share is.</param>
     /// <returns>False if there are not enough free bytes. Nothing is taken then.</returns>
-    public bool TryTake(long bytes, double upTo = 1)
+    public bool TryTake(long bytes, double upTo = 1, double ofShare = 1)
     {
         var limit = Math.Ceiling(limitBytes * upTo);
         if (_whole is null)
             return TryAdd(bytes, limit);
         var held = Interlocked.Add(ref _bytes, bytes);
-        if (_whole.TryAdd(bytes, limit - (held / ShareFactor)))
+        var leftFree = Math.Floor(held / (_fraction * ofShare)) - held;
+        if (_whole.TryAdd(bytes, limit - leftFree))
             return true;
         Interlocked.Add(ref _bytes, -bytes);
         return false;

@@ -57,6 +57,22 @@ public sealed class AdmissionControlTests
     }
 
     [Fact]
+    public void Reads_of_tenants_leave_room_for_the_writes_of_others()
+    {
+        var admission = new AdmissionControl(10_000, 64 << 20);
+        Assert.NotEqual(0, Fill("a"));
+        Assert.True(TryEnter("b", new RawPutRequest(), 8 << 20));
+        Assert.NotEqual(0, Fill("b"));
+        Assert.True(TryEnter(null, new RawPutRequest(), 1 << 20));
+
+        int Fill(string tenant) =>
+            Enumerable.Range(0, 1_000).Count(_ => TryEnter(tenant, new RawBatchGetRequest(), 100_000));
+
+        bool TryEnter(string? tenant, IRegionRequest request, int bytes) =>
+            admission.For(tenant).TryEnter(bytes, RequestGateway.LeavesRoom(request, bytes, tenant));
+    }
+
+    [Fact]
     public void Prewrite_pays_for_each_mutation_and_for_the_primary_key_in_its_lock()
     {
         var prewrite = new PrewriteRequest

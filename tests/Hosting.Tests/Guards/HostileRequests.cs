@@ -34,6 +34,7 @@ internal sealed class HostileRequests(Context raw, Context txn, ulong clusterId)
         var get = BatchCommandsCases.ToRequest(new RawGetRequest { Context = raw, Key = Key('r', 1, "k") });
         yield return Fixed("32,000 gets", Store + "BatchCommands", Batch(get.ToByteArray(), 32_000));
         yield return Fixed("10 million pairs", Store + "RawBatchPut", Repeat(Field(2, []), 10_000_000));
+        yield return Fixed("colliding unknown fields", Store + "RawGet", Field(1, CollidingFields()));
         var pairs = Keys('r', "p", 38_000).Select(key => new KvPair { Key = key, Value = key });
         yield return Fixed(
             "38,000 pairs",

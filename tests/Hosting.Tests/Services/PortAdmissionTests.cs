@@ -131,10 +131,92 @@ public sealed class PortAdmissionTests
     {
         await using var port = new TestPort();
 
-        // Three quarters of 48 MiB, at 64 KiB each.
-        Assert.Equal(576, Enumerable.Range(0, 1_000).Count(_ => port.TryConnect("shop")));
+        // Three quarters of a share of 36 MiB, at 64 KiB each.
+        Assert.Equal(432, Enumerable.Range(0, 1_000).Count(_ => port.TryConnect("shop")));
         Assert.True(port.TryConnect("blog"));
+        Assert.True(await port.Open("shop", PutFrame(1)).ReceiveAsync(takesTurn: true, default));
     }
+
+    [Fact]
+    public async Task Certificates_without_grants_share_few_connections()
+    {
+        await using var port = new TestPort();
+
+        Assert.Equal(72, Enumerable.Range(0, 1_000).Count(i => port.TryConnect($"stranger{i}")));
+    }
+
+    [Fact]
+    public async Task Unknown_fields_are_discarded_and_unknown_commands_are_answered()
+    {
+        await using var port = new TestPort();
+        using var unary = port.Open("shop", WireBytes.Frame(WireBytes.Field(1, WireBytes.CollidingFields())));
+        using var stream = port.Open("shop", WireBytes.Frame(WireBytes.Batch(WireBytes.Field(37, []), 1)));
+
+        Assert.Equal(new RawPutRequest { Context = new() }, await ReadPutAsync(unary));
+        var part = await new BatchReader(stream, _ => null).ReadAsync(default);
+        Assert.Equal(UnsupportedCommands.Respond(37), Assert.Single(part!.Refusals!.Responses));
+    }
+
+    [Theory]
+    [InlineData(100_000, 256 << 10)]
+    [InlineData(int.MaxValue, 4 << 20)]
+    public async Task Unfinished_call_pays_for_what_has_arrived_until_it_times_out(int sent, int paid)
+    {
+        await using var port = new TestPort();
+        var body = new Pipe(new PipeOptions(pauseWriterThreshold: 0));
+        await body.Writer.WriteAsync(PutFrame(LargeBytes).Take(sent).ToArray());
+        using var reader = port.Open("shop", body.Reader);
+
+        var reading = ReadPutAsync(reader);
+        Assert.Equal(paid, reader.Account.Budget.Requests.Bytes);
+        port.Time.RunFor(TimeSpan.FromSeconds(31));
+
+        await Assert.ThrowsAsync<RefusalException>(() => reading);
+        Assert.Equal(0, reader.Account.Budget.Requests.Bytes);
+    }
+
+    [Fact]
+    public async Task Compressed_call_takes_a_turn_for_its_content_and_leaves_no_debt_if_refused()
+    {
+        await using var port = new TestPort();
+        var frame = WireBytes.GzipFrame(WireBytes.Field(3, new byte[7 << 20]));
+        await ReadPutAsync(port.Open("shop", frame));
+
+        for (var i = 0; i < 200; i++)
+            Assert.Contains("too many large requests", ReadPutAsync(port.Open("shop", frame)).Exception?.Message);
+    }
+
+    [Theory]
+    [InlineData("shop")]
+    [InlineData("admin")]
+    public async Task Long_requests_leave_memory_to_short_ones(string user)
+    {
+        await using var port = new TestPort();
+        using var reader = port.Open(user, PutFrame(1));
+
+        Assert.InRange(Enumerable.Range(0, 100).Count(_ => reader.Account.TryTake(1 << 20)), 31, 42);
+        Assert.True(reader.Account.TryTake(10_000));
+    }
+
+    [Fact]
+    public async Task Open_stream_moves_to_the_budget_of_its_current_grants()
+    {
+        await using var port = new TestPort();
+        using var reader = port.Open("admin", PutFrame(1));
+        var trusted = reader.Account.Budget;
+        Assert.True(reader.Account.TryTake(100));
+
+        port.RevokeAllGrants();
+
+        Assert.True(await reader.ReceiveAsync(takesTurn: true, default));
+        Assert.Equal(0, trusted.Requests.Bytes);
+        Assert.Equal(100, reader.Account.Budget.Requests.Bytes);
+    }
+
+    private static byte[] PutFrame(int valueBytes) => WireBytes.Frame(WireBytes.Field(3, new byte[valueBytes]));
+
+    private static Task<IMessage> ReadPutAsync(RequestReader reader) =>
+        reader.ReadSingleAsync(ProtobufMeter.Of(RawPutRequest.Descriptor), takesTurns: true, default).AsTask();
 
     private sealed class SlowStore : TikvRpc.TikvBase
     {

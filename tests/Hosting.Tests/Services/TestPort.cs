@@ -36,6 +36,8 @@ internal sealed class TestPort : IAsyncDisposable
 
     public VirtualTime Time { get; } = new();
 
+    public void RevokeAllGrants() => _access.Learn(new AccessPolicy { IsEnabled = true });
+
     public RequestReader Open(string user, byte[] body) =>
         Open(user, PipeReader.Create(new ReadOnlySequence<byte>(body)));
 

@@ -29,6 +29,9 @@ internal static class WireBytes
     public static byte[] Batch(byte[] command, int count) =>
         [.. Repeat(Field(1, command), count), .. Field(2, Join(count, i => Number((ulong)i)))];
 
+    /// <summary>Returns unknown fields whose numbers are multiples of one of a dictionary's sizes.</summary>
+    public static byte[] CollidingFields() => Join(17_519, i => Field(17_519 * (i + 1), []));
+
     public static byte[] Frame(byte[] message)
     {
         byte[] frame = [0, 0, 0, 0, 0, .. message];

@@ -15,6 +15,7 @@ internal sealed class BatchReader(RequestReader reader, Func<IRegionRequest, IRe
 {
     private const int MaxPartRequests = 256;
     private const int MaxPartBytes = 2 << 20;
+    private const int MaxUnmeasuredBytes = 512;
 
     // The tags of a BatchCommandsRequest.
     private const int RequestTag = 0x0A;
@@ -67,7 +68,7 @@ internal sealed class BatchReader(RequestReader reader, Func<IRegionRequest, IRe
         var part = new BatchPart(_account.Budget.Tenant, end - first);
         for (var bytes = 0L; _next < end && bytes < MaxPartBytes; _next++)
         {
-            var price = _account.PriceOf(_meter, Next);
+            var price = IsFreeGet(Next) ? default : _account.PriceOf(_meter, Next);
             IDisposable? turn = null;
             if (_account.Budget.Objects is { } objects && !objects.TryTakeTurn(price.ObjectBytes, out turn))
             {
@@ -85,21 +86,33 @@ internal sealed class BatchReader(RequestReader reader, Func<IRegionRequest, IRe
         return part;
     }
 
+    /// <summary>A short get has few objects, so a trusted caller's needs no pass of the meter.</summary>
+    private bool IsFreeGet(ReadOnlySpan<byte> command)
+    {
+        if (_account.Budget.Tenant is not null || command.Length is 0 or > MaxUnmeasuredBytes)
+            return false;
+        var rest = command;
+        var number = WireFormat.GetTagFieldNumber((uint)ProtobufFields.Read(ref rest, out _));
+        return number is Command.RawGetFieldNumber or Command.GetFieldNumber
+            && rest.IsEmpty
+            && !ProtobufLengths.MayOverflow(command);
+    }
+
     /// <summary>Adds the next request to a part, or else its refusal.</summary>
     private bool TryAdmit(BatchPart part, RequestPrice price, IDisposable? turn)
     {
         var id = _ids[_next];
-        if (price.Refusal is not null || (price.Bytes > 0 && !_account.Memory.TryTake(price.Bytes)))
+        if (price.Refusal is not null || !_account.TryTake(price.Bytes))
         {
             part.Refuse(id, RespondUnparsed(price.Refusal ?? Refusal.NoMemory));
             return false;
         }
 
-        var command = Command.Parser.ParseFrom(Next);
-        if (command.Message() is IRegionRequest request && Screen(request) is { } response)
+        var command = (Command)_meter.DiscardingParser.ParseFrom(Next);
+        if (Screen(command) is { } response)
         {
             _account.Memory.Release(price.Bytes);
-            part.Refuse(id, BatchCommandsCases.ToResponse(response));
+            part.Refuse(id, response);
             return false;
         }
 
@@ -110,13 +123,22 @@ internal sealed class BatchReader(RequestReader reader, Func<IRegionRequest, IRe
         return true;
     }
 
-    private IRegionResponse? Screen(IRegionRequest request) =>
-        screen(request) ?? _account.CheckPlan(request)?.ToResponse(request.Descriptor.Parser);
+    /// <returns>Null if the command goes to the store.</returns>
+    private BatchCommandsResponse.Types.Response? Screen(Command command)
+    {
+        var message = command.Message();
+        if (message is not IRegionRequest request)
+            return message is null ? UnsupportedCommands.Respond(CaseOf(Next)) : null;
+        var response = screen(request) ?? _account.CheckPlan(request)?.ToResponse(request.Descriptor.Parser);
+        return response is null ? null : BatchCommandsCases.ToResponse(response);
+    }
+
+    private static int CaseOf(ReadOnlySpan<byte> command) =>
+        command.IsEmpty ? 0 : WireFormat.GetTagFieldNumber((uint)ProtobufFields.Read(ref command, out _));
 
     private BatchCommandsResponse.Types.Response RespondUnparsed(Refusal refusal)
     {
-        var bytes = Next;
-        var number = bytes.IsEmpty ? 0 : WireFormat.GetTagFieldNumber((uint)ProtobufFields.Read(ref bytes, out _));
+        var number = CaseOf(Next);
         var type = Command.Descriptor.FindFieldByNumber(number)?.MessageType;
         if (type is null)
             return UnsupportedCommands.Respond(number);

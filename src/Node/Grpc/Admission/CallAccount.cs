@@ -24,11 +24,14 @@ internal sealed class CallAccount : IDisposable
     /// <summary>What any request may hold until its response is sent: short responses reserve no memory.</summary>
     private const int OpenRequestBytes = 4 << 10;
 
+    /// <summary>Long requests leave the rest of their caller's share to gets, commits and calls to PD.</summary>
+    private const double LongRequestsShare = 7.0 / 8;
+
     private readonly PortAdmission _admission;
     private readonly Caller _caller;
     private readonly string _method;
     private readonly bool _isForRegions;
-    private readonly MemoryAccount? _buffers;
+    private MemoryAccount? _buffers;
 
     public CallAccount(PortAdmission admission, Caller caller, string method, bool isForRegions)
     {
@@ -42,19 +45,38 @@ internal sealed class CallAccount : IDisposable
         _buffers = Budget.Buffers is { } buffers ? new MemoryAccount(buffers) : null;
     }
 
-    public CallerBudget Budget { get; }
+    public CallerBudget Budget { get; private set; }
 
     public MessageLimits Limits { get; private set; }
 
     public MemoryAccount Memory { get; }
 
-    /// <summary>Applies the caller's current grants, which may change while a stream is open.</summary>
-    public void UpdateLimits() => Limits = MessageLimits.Of(_admission.Access?.Rules.TenantOf(_caller), _isForRegions);
+    /// <summary>The most memory that a message and its requests can ever take.</summary>
+    public long Capacity => (long)(Budget.Requests.Capacity * LongRequestsShare);
+
+    /// <summary>Applies the caller's current grants, which may change between the messages of a stream.</summary>
+    /// <exception cref="RefusalException">The call doesn't fit into its new budget.</exception>
+    public void UpdateBudget()
+    {
+        var budget = _admission.BudgetOf(_caller);
+        if (budget == Budget)
+            return;
+        if (!Memory.TryMoveTo(budget.Requests))
+            throw new RefusalException(Refusal.NoMemory);
+        Budget = budget;
+        Limits = MessageLimits.Of(budget.Tenant, _isForRegions);
+        _buffers?.Dispose();
+        _buffers = budget.Buffers is { } buffers ? new MemoryAccount(buffers) : null;
+        TakeBuffers(PortAdmission.CallBytes, ofShare: 1);
+    }
+
+    /// <summary>Takes <see cref="Memory"/> for a message or a request.</summary>
+    public bool TryTake(long bytes) => bytes == 0 || Memory.TryTake(bytes, bytes > ShortBytes ? LongRequestsShare : 1);
 
     /// <exception cref="RefusalException">The caller has too many calls.</exception>
-    public void TakeBuffers(int bytes)
+    public void TakeBuffers(int bytes, double ofShare)
     {
-        if (_buffers?.TryTake(bytes) == false)
+        if (_buffers?.TryTake(bytes, ofShare) == false)
             throw new RefusalException(Refusal.NoMemory);
     }
 
@@ -64,15 +86,15 @@ internal sealed class CallAccount : IDisposable
     public RequestPrice PriceOf(ProtobufMeter meter, ReadOnlySpan<byte> request)
     {
         // The encoded request is still in memory while it is parsed.
-        var capacity = (Budget.Requests.Capacity - request.Length - OpenRequestBytes) / Limits.Growth;
+        var capacity = (Capacity - MessageBuffers.SizeFor(request.Length) - OpenRequestBytes) / Limits.Growth;
         var limit = Math.Min(Limits.MaxObjectBytes, capacity - request.Length);
-        var objectBytes = meter.Measure(request, limit);
+        var objectBytes = meter.Measure(request, limit, keepsUnknownFields: false);
         if (objectBytes > limit)
         {
             var reason =
                 limit == Limits.MaxObjectBytes
                     ? RequestLimits.TooManyElements(limit)
-                    : $"request too large: it needs more than the limit of {Budget.Requests.Capacity} bytes of memory "
+                    : $"request too large: it needs more than the limit of {Capacity} bytes of memory "
                         + "(tikv.grpc.max-receiving-size)";
             return new RequestPrice(0, 0, Refuse(reason));
         }
@@ -106,7 +128,7 @@ internal sealed class CallAccount : IDisposable
         if (Budget.Tenant is null || _isForRegions)
             return;
         var bytes = Math.Min(response.CalculateSize(), Budget.Requests.Capacity / 2);
-        if (bytes > OpenRequestBytes && !Memory.TryTake(bytes))
+        if (bytes > OpenRequestBytes && !TryTake(bytes))
             throw new RefusalException(Refusal.NoMemory);
     }
 

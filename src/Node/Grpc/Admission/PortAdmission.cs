@@ -28,6 +28,15 @@ internal sealed class PortAdmission(
     /// <summary>The estimated memory of an open call, with a short message in each direction.</summary>
     public const int CallBytes = 32 << 10;
 
+    /// <summary>New connections and calls leave the rest of a tenant's buffers to its open streams.</summary>
+    public const double NewCallsShare = 3.0 / 4;
+
+    /// <summary>Streams of batches, which wait under overload, leave the rest to timestamps and watches.</summary>
+    public const double BatchStreamsShare = 7.0 / 8;
+
+    /// <summary>The fraction of each budget for all certificates without grants.</summary>
+    private const double ShareWithoutGrants = 1.0 / 8;
+
     private const int ConnectionBytes = 64 << 10;
     private const long BatchBytesPerCore = 4 << 20;
     private const long ObjectBytesPerCore = 2 << 20;
@@ -59,7 +68,7 @@ internal sealed class PortAdmission(
     {
         var caller = connection.Features.Get<Caller>();
         using var account = caller is null ? null : OpenBuffers(caller);
-        if (account?.TryTake(ConnectionBytes) != false)
+        if (account?.TryTake(ConnectionBytes, NewCallsShare) != false)
             await serve(connection).ConfigureAwait(false);
     }
 
@@ -70,7 +79,7 @@ internal sealed class PortAdmission(
     public async Task ServeAsync(HttpContext http, RequestDelegate serve, bool mayLeaveUnread)
     {
         using var account = OpenBuffers(CallerIdentification.Of(http));
-        if (account?.TryTake(mayLeaveUnread ? WindowBytes : CallBytes) != false)
+        if (account?.TryTake(mayLeaveUnread ? WindowBytes : CallBytes, NewCallsShare) != false)
             await serve(http).ConfigureAwait(false);
         else
             http.Response.StatusCode = StatusCodes.Status429TooManyRequests;
@@ -93,12 +102,15 @@ internal sealed class PortAdmission(
         return new CallerBudget
         {
             Tenant = tenant,
-            Requests = isTrusted ? _requests : _requests.CreateShare(),
-            Buffers = isTrusted ? null : _buffers.CreateShare(),
+            Requests = isTrusted ? _requests.CreateShare(1) : ShareOf(_requests),
+            Buffers = isTrusted ? null : ShareOf(_buffers),
             Batches = new LargeMessageLimiter(Math.Min(requestBytes / 2, BatchBytesPerCore * cores), time),
             Calls = new LargeMessageLimiter(isTrusted ? requestBytes : requestBytes / 2, time),
             Objects = isTrusted ? null : new LargeMessageLimiter(objectBytes, time, MinQueuedObjectBytes),
             Decompression = isTrusted ? null : TokenBucket.PerSecond(),
         };
+
+        MemoryQuota ShareOf(MemoryQuota whole) =>
+            tenant == IndexedAccessPolicy.WithoutGrants ? whole.CreateShare(ShareWithoutGrants) : whole.CreateShare();
     }
 }

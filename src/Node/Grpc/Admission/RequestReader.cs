@@ -22,11 +22,15 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
     /// <summary>A gRPC message begins with a flag for compression, and its length.</summary>
     private const int HeaderBytes = 5;
 
-    /// <summary>The shared pool keeps an array of each size for each thread.</summary>
-    private const int MaxPooledBytes = 8 << 20;
+    /// <summary>The best compression that DEFLATE can reach.</summary>
+    private const long MaxGzipRatio = 1032;
+
+    private const int MaxGzipHeaderBytes = 1 << 10;
+    private const string LongerThanTrailer = "it is longer than its gzip trailer says";
 
     private static readonly double _decompressedPerSecond = (16L << 20) * Environment.ProcessorCount;
     private static readonly TimeSpan _memoryTimeout = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan _receiveTimeout = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(20);
 
     private static readonly Refusal _tooManyLargeCalls = Refusal.Busy(
@@ -69,13 +73,13 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
         try
         {
             var length = await ReadHeaderAsync(cancellation) ?? throw Damaged("the call has no message");
-            if (takesTurns && !account.Budget.Calls.TryTakeTurn(length, out _messageTurn))
-                throw new RefusalException(_tooManyLargeCalls);
+            if (takesTurns)
+                await TakeTurnAsync(length, mayWait: false, cancellation);
             await ReadBodyAsync(length, mayWait: false, cancellation);
             if (await ReadHeaderAsync(cancellation) is not null)
                 throw Damaged("the call has more than one message");
             if (_isCompressed)
-                await DecompressAsync(mayWait: false, cancellation);
+                await DecompressAsync(takesTurns, mayWait: false, cancellation);
 
             var price = PriceOf(meter);
             ObjectBytes = price.ObjectBytes;
@@ -118,13 +122,13 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
             return false;
 
         // Until the next call of this method, the stream may wait while its client fills the window.
-        account.TakeBuffers(PortAdmission.WindowBytes);
+        account.TakeBuffers(PortAdmission.WindowBytes, takesTurn ? PortAdmission.BatchStreamsShare : 1);
         _windowBytes = PortAdmission.WindowBytes;
         if (takesTurn)
-            _messageTurn = await account.Budget.Batches.WaitForTurnAsync(length, cancellation);
+            await TakeTurnAsync(length, mayWait: true, cancellation);
         await ReadBodyAsync(length, mayWait: true, cancellation);
         if (_isCompressed)
-            await DecompressAsync(mayWait: true, cancellation);
+            await DecompressAsync(takesTurn, mayWait: true, cancellation);
         return true;
     }
 
@@ -152,15 +156,41 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
         account.Dispose();
     }
 
-    private static ArraySegment<byte> Rent(int length) =>
-        length <= MaxPooledBytes
-            ? new(ArrayPool<byte>.Shared.Rent(length), 0, length)
-            : new(GC.AllocateUninitializedArray<byte>(length));
+    private async ValueTask TakeTurnAsync(int length, bool mayWait, CancellationToken cancellation)
+    {
+        KeepTurn()?.Dispose();
+        var limiter = mayWait ? account.Budget.Batches : account.Budget.Calls;
+        if (limiter.TryTakeTurn(length, out _messageTurn))
+            return;
+        if (!mayWait)
+            throw new RefusalException(_tooManyLargeCalls);
+        _messageTurn = await limiter.WaitForTurnAsync(length, cancellation);
+    }
+
+    /// <summary>A tenant whose message holds memory must keep sending.</summary>
+    private ValueTask<ReadResult> ReadAtLeastAsync(int bytes, CancellationToken cancellation) =>
+        _messageBytes == 0 || account.Budget.Tenant is null
+            ? _body.ReadAtLeastAsync(bytes, cancellation)
+            : ReadWithTimeoutAsync(bytes, cancellation);
+
+    private async ValueTask<ReadResult> ReadWithTimeoutAsync(int bytes, CancellationToken cancellation)
+    {
+        using var timeout = new CancellationTokenSource(_receiveTimeout, time);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, timeout.Token);
+        try
+        {
+            return await _body.ReadAtLeastAsync(bytes, either.Token);
+        }
+        catch (OperationCanceledException) when (timeout.IsCancellationRequested)
+        {
+            throw new RefusalException(Refusal.Busy("a message arrives too slowly"));
+        }
+    }
 
     /// <returns>The length of the message; null at the end of the call's messages.</returns>
     private async ValueTask<int?> ReadHeaderAsync(CancellationToken cancellation)
     {
-        var buffer = (await _body.ReadAtLeastAsync(HeaderBytes, cancellation)).Buffer;
+        var buffer = (await ReadAtLeastAsync(HeaderBytes, cancellation)).Buffer;
         if (buffer.IsEmpty)
         {
             _body.AdvanceTo(buffer.End);
@@ -173,18 +203,29 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
         if (header[0] > 1)
             throw Damaged("its flag for compression is invalid");
         _isCompressed = header[0] == 1;
-        account.UpdateLimits();
+        account.UpdateBudget();
         return CheckLength(BinaryPrimitives.ReadUInt32BigEndian(header[1..]));
     }
 
+    /// <summary>Pays in doubling steps, so that a client can reserve memory only by sending bytes.</summary>
     private async ValueTask ReadBodyAsync(int length, bool mayWait, CancellationToken cancellation)
     {
         if (length == 0)
             return;
-        await PayForMessageAsync(length, mayWait, cancellation);
-        var buffer = (await _body.ReadAtLeastAsync(length, cancellation)).Buffer;
-        CheckComplete(buffer, length);
-        _message = Rent(length);
+        var wanted = Math.Min(length, CallAccount.ShortBytes);
+        var buffer = (await ReadAtLeastAsync(wanted, cancellation)).Buffer;
+        CheckComplete(buffer, wanted);
+        while (wanted < length)
+        {
+            wanted = (int)Math.Min(length, 2 * buffer.Length);
+            // A pipe returns bytes that are all examined only after it has received more.
+            _body.AdvanceTo(buffer.Start, examined: buffer.GetPosition(Math.Min(buffer.Length, length - 1)));
+            await PayForMessageAsync(wanted, mayWait, cancellation);
+            buffer = (await ReadAtLeastAsync(wanted, cancellation)).Buffer;
+            CheckComplete(buffer, wanted);
+        }
+
+        _message = MessageBuffers.Rent(length);
         Consume(buffer, _message);
     }
 
@@ -205,7 +246,7 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
 
     private int CheckLength(uint length)
     {
-        var ofNode = Math.Min(Math.Min(maxBytes, Array.MaxLength), account.Budget.Requests.Capacity);
+        var ofNode = Math.Min(Math.Min(maxBytes, Array.MaxLength), account.Capacity);
         var ofCaller = account.Limits.MaxBytes;
         if (length <= Math.Min(ofNode, ofCaller))
             return (int)length;
@@ -217,7 +258,7 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
         );
     }
 
-    private async ValueTask DecompressAsync(bool mayWait, CancellationToken cancellation)
+    private async ValueTask DecompressAsync(bool takesTurn, bool mayWait, CancellationToken cancellation)
     {
         string? encoding = http.Request.Headers.GrpcEncoding;
         if (encoding is null or "identity")
@@ -229,16 +270,42 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
 
         // gzip ends with the length of its content (RFC 1952).
         var length = CheckLength(BinaryPrimitives.ReadUInt32LittleEndian(Message[^sizeof(uint)..]));
-        var debt = account.Budget.Decompression?.Take(_decompressedPerSecond, time.GetElapsedTime(0), length) ?? 0;
-        if (debt > 0)
-            await Task.Delay(TimeSpan.FromSeconds(debt / _decompressedPerSecond), time, cancellation);
-        await PayForMessageAsync(length, mayWait, cancellation);
+        if (length > MaxGzipRatio * _message.Count)
+            throw Damaged("it is not valid gzip");
+        if (_message.Count > (2L * length) + MaxGzipHeaderBytes)
+            throw Damaged(LongerThanTrailer);
+
+        var delay = TakeDecompression(length);
+        try
+        {
+            var ofEarlierMessages = delay.TotalSeconds - (length / _decompressedPerSecond);
+            if (!mayWait && ofEarlierMessages > 1)
+                throw new RefusalException(Refusal.Busy("this caller has too many compressed requests in progress"));
+            await Task.Delay(delay, time, cancellation);
+            if (takesTurn)
+                await TakeTurnAsync(length, mayWait, cancellation);
+            await PayForMessageAsync(length, mayWait, cancellation);
+        }
+        catch
+        {
+            // Without this refund, each retry would delay the next one.
+            TakeDecompression(-length);
+            throw;
+        }
+
         ReplaceMessage(Decompress(length));
+    }
+
+    /// <returns>The time until the caller's rate allows the bytes.</returns>
+    private TimeSpan TakeDecompression(int bytes)
+    {
+        var debt = account.Budget.Decompression?.Take(_decompressedPerSecond, time.GetElapsedTime(0), bytes) ?? 0;
+        return TimeSpan.FromSeconds(debt / _decompressedPerSecond);
     }
 
     private ArraySegment<byte> Decompress(int length)
     {
-        var content = Rent(length);
+        var content = MessageBuffers.Rent(length);
         using var gzip = new GZipStream(
             new MemoryStream(_message.Array!, 0, _message.Count),
             CompressionMode.Decompress
@@ -246,7 +313,7 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
         try
         {
             gzip.ReadExactly(content);
-            return gzip.ReadByte() < 0 ? content : throw Damaged("it is longer than its gzip trailer says");
+            return gzip.ReadByte() < 0 ? content : throw Damaged(LongerThanTrailer);
         }
         catch (Exception e) when (e is InvalidDataException or EndOfStreamException)
         {
@@ -256,15 +323,16 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
 
     private async ValueTask PayForMessageAsync(int length, bool mayWait, CancellationToken cancellation)
     {
-        if (length <= Math.Max(CallAccount.ShortBytes, _messageBytes))
+        var bytes = Math.Min(MessageBuffers.SizeFor(length), account.Capacity);
+        if (bytes <= Math.Max(CallAccount.ShortBytes, _messageBytes))
             return;
-        await TakeAsync(length - _messageBytes, mayWait, cancellation);
-        _messageBytes = length;
+        await TakeAsync(bytes - _messageBytes, mayWait, cancellation);
+        _messageBytes = bytes;
     }
 
     private async ValueTask TakeAsync(long bytes, bool mayWait, CancellationToken cancellation)
     {
-        for (var waited = TimeSpan.Zero; bytes > 0 && !account.Memory.TryTake(bytes); waited += _pollInterval)
+        for (var waited = TimeSpan.Zero; !account.TryTake(bytes); waited += _pollInterval)
         {
             // The timeout also ends a deadlock of streams that each hold a message.
             if (!mayWait || waited >= _memoryTimeout)
@@ -290,7 +358,7 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
     {
         try
         {
-            return meter.Descriptor.Parser.ParseFrom(Message);
+            return meter.DiscardingParser.ParseFrom(Message);
         }
         catch (InvalidProtocolBufferException e)
         {
@@ -311,8 +379,7 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
 
     private void ReplaceMessage(ArraySegment<byte> message)
     {
-        if (_message.Count is > 0 and <= MaxPooledBytes)
-            ArrayPool<byte>.Shared.Return(_message.Array!);
+        MessageBuffers.Return(_message);
         _message = message;
     }
 }

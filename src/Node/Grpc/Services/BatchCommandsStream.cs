@@ -38,6 +38,9 @@ internal sealed class BatchCommandsStream
     private int _open;
     private int _unanswered;
 
+    /// <summary>The number of charges. Most streams have none, and the dictionary would lock to count them.</summary>
+    private int _charged;
+
     /// <summary>Refusals have paid for no memory, so the stream has only one batch of them at a time.</summary>
     private volatile BatchCommandsResponse? _unsentRefusals;
 
@@ -74,6 +77,7 @@ internal sealed class BatchCommandsStream
         {
             if (!_charges.TryAdd(charge.Id, charge))
                 throw RpcErrors.Of(StatusCode.InvalidArgument, $"two requests in progress have the id {charge.Id}");
+            Interlocked.Increment(ref _charged);
         }
 
         var batch = part.Admitted;
@@ -149,13 +153,14 @@ internal sealed class BatchCommandsStream
     /// <returns>Null if the answered requests were free or refused.</returns>
     private List<RequestCharge>? TakeCharges(BatchCommandsResponse responses)
     {
-        if (ReferenceEquals(responses, _unsentRefusals))
+        if (Volatile.Read(ref _charged) == 0 || ReferenceEquals(responses, _unsentRefusals))
             return null;
         List<RequestCharge>? charges = null;
         foreach (var id in responses.RequestIds)
         {
             if (!_charges.TryRemove(id, out var charge))
                 continue;
+            Interlocked.Decrement(ref _charged);
             charges ??= [];
             charges.Add(charge);
         }

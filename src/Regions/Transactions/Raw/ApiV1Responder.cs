@@ -10,6 +10,8 @@ internal sealed class ApiV1Responder(IResponder inner, bool isWrite) : IResponde
 {
     private static readonly RawKeySpace _keys = new(APIVersion.V2, KeyspaceId.Default);
 
+    public bool IsCanceled => inner.IsCanceled;
+
     public void Respond(IMessage response)
     {
         var reply = (IRegionResponse)response;
