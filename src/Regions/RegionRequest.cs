@@ -242,8 +242,8 @@ internal abstract class RangeDeletionRequest(Context context, TimeSpan deadline)
 /// </summary>
 internal abstract class LatchedRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
+    protected const int MaxPointKeys = 1024;
     private const int InlineKeys = 8;
-    private const int MaxPointKeys = 1024;
 
     /// <summary>The region keys that the current step reads and writes, ascending and without duplicates.</summary>
     public abstract IReadOnlyList<ByteString> Keys { get; }

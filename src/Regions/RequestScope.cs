@@ -25,6 +25,9 @@ internal sealed record RequestScope(
     /// <summary>The estimated size of a pair in a response, in addition to its key and value.</summary>
     public const int PairOverheadBytes = 16;
 
+    /// <summary>The memory of the objects that hold a key in a list, in addition to its bytes.</summary>
+    public const int KeyObjectBytes = 72;
+
     /// <summary>A response may use this much memory without reserving it, so small reads are never refused.</summary>
     private const int UnreservedBytes = 4 << 10;
 
@@ -85,10 +88,17 @@ internal sealed record RequestScope(
     public void Respond(IMessage response)
     {
         var bytes = response.CalculateSize();
-        if (_refusal is not null || (response is RawGetResponse or GetResponse && !TryReserveRow(bytes)))
+        // A successful swap must not be refused. Its previous value was in its request, which has paid for it.
+        if (response is RawGetResponse or GetResponse or RawCASResponse { Succeed: false })
+        {
+            DiscardRows();
+            TryReserveRow(bytes);
+        }
+
+        if (_refusal is not null)
         {
             var refusal = (IRegionResponse)response.Descriptor.Parser.ParseFrom(ByteString.Empty);
-            refusal.RegionError = _refusal!;
+            refusal.RegionError = _refusal;
             Responder.Respond(refusal);
             return;
         }

@@ -1,5 +1,6 @@
 using Akka.Actor;
 using Google.Protobuf;
+using TiKvActors.Actors.Gateway;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Client;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -54,6 +55,7 @@ public sealed class LargeResponseTests
         );
         Assert.All(await Task.WhenAll(ReadAll(40)), response => Assert.NotNull(response.RegionError.RaftEntryTooLarge));
         await Eventually.TrueAsync(() => Tikv.Get(system).ResponseMemory.Bytes == 0, "all memory is released");
+        await AssertPartsIgnoreForgedKeyspaceAsync(system);
 
         Task<IPairsResponse>[] ReadAll(int rows) =>
             [
@@ -73,6 +75,28 @@ public sealed class LargeResponseTests
             request.Context = new Context { ApiVersion = APIVersion.V2, MaxResponseBytes = int.MaxValue };
             return system.ActorSelection("/user/tikv/kv").Ask<IPairsResponse>(request, TestApplication.Timeout);
         }
+    }
+
+    /// <summary>A routed get names a keyspace whose share is used up, and must not count against that share.</summary>
+    private static async Task AssertPartsIgnoreForgedKeyspaceAsync(ActorSystem system)
+    {
+        const uint Forged = 7;
+        var quota = Tikv.Get(system).ResponseMemory;
+        using var other = quota.OpenAccount();
+        Assert.True(other.Open(Forged, canWait: false)!.TryGrow(12 << 20));
+        Assert.True(other.Open(Forged, canWait: false)!.TryGrow(12 << 20));
+        using var own = quota.OpenAccount("shop");
+        var context = new Context
+        {
+            ApiVersion = APIVersion.V2,
+            KeyspaceId = Forged,
+            MaxResponseBytes = int.MaxValue,
+        };
+        var get = new MemoryTrackedRequest(new RawGetRequest { Context = context, Key = RequestKey(_keys[0]) }, own);
+
+        var response = await system.ActorSelection("/user/tikv/kv").Ask<RawGetResponse>(get, TestApplication.Timeout);
+
+        Assert.Equal(1 << 20, response.Value.Length);
     }
 
     private static ByteString RequestKey(string key) => ByteString.CopyFromUtf8($"r\0\0\0{key}");

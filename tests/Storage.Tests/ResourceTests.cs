@@ -24,7 +24,7 @@ public sealed class ResourceTests
         var quota = new MemoryQuota(100);
         var account = new MemoryAccount(quota);
         Assert.True(account.TryTake(60));
-        Assert.False(account.TryTake(20, upTo: 0.75));
+        Assert.False(quota.TryTake(20, upTo: 0.75));
         Assert.True(account.TryTake(40));
         account.Release(30);
         Assert.Equal(70, quota.Bytes);

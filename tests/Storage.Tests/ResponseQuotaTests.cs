@@ -8,7 +8,10 @@ public sealed class ResponseQuotaTests
     private const long MiB = 1 << 20;
     private const long Limit = 170 * MiB;
 
-    private readonly ResponseQuota _quota = new(Limit);
+    private readonly VirtualTime _time = new();
+    private readonly ResponseQuota _quota;
+
+    public ResponseQuotaTests() => _quota = new(Limit) { Time = _time };
 
     [Fact]
     public void Unread_responses_of_one_user_leave_memory_for_another()
@@ -30,15 +33,65 @@ public sealed class ResponseQuotaTests
         Assert.Null(hostile.Open(0, canWait: true));
     }
 
-    [Fact]
-    public void User_who_waits_for_its_own_memory_blocks_no_other()
+    [Theory]
+    [InlineData(25)]
+    [InlineData(40)]
+    public void User_who_waits_for_its_own_memory_blocks_no_other(int heldMiB)
     {
-        Assert.True(Open("hostile").TryGrow(40 * MiB));
+        Assert.True(Open("hostile").TryGrow(heldMiB * MiB));
+        Assert.True(Open("blog").TryGrow(5 * MiB));
         var waiter = Open("hostile");
         Assert.False(waiter.TryGrow(100 * MiB));
         Assert.True(waiter.TryEnqueue());
 
         Assert.True(Open("shop").TryGrow(80 * MiB));
+    }
+
+    [Fact]
+    public void Waiter_evicts_only_the_oldest_unread_call_of_a_larger_user()
+    {
+        var oldest = LeaveUnread("hostile", 60);
+        var younger = LeaveUnread("hostile", 60);
+        var smaller = LeaveUnread("blog", 10);
+        var waiter = Enqueue("shop", 40);
+        Assert.False(waiter.TryDequeue());
+        Assert.False(oldest.Evicted.IsCancellationRequested);
+
+        _time.Pass(TimeSpan.FromSeconds(3));
+        Assert.False(waiter.TryDequeue());
+        Assert.False(waiter.TryDequeue());
+
+        Assert.Equal([oldest], new[] { oldest, younger, smaller }.Where(call => call.Evicted.IsCancellationRequested));
+        oldest.Dispose();
+        Assert.True(waiter.TryDequeue());
+    }
+
+    [Fact]
+    public void Waiter_that_cannot_be_served_evicts_no_smaller_user_and_soon_stops_blocking()
+    {
+        var slow = LeaveUnread("blog", 50);
+        var hostile = Enqueue("hostile", 100);
+        var waiter = Enqueue("shop", 30);
+
+        _time.Pass(TimeSpan.FromSeconds(5));
+
+        Assert.False(hostile.TryDequeue());
+        Assert.False(slow.Evicted.IsCancellationRequested);
+        Assert.True(waiter.TryDequeue());
+    }
+
+    [Fact]
+    public void Waiter_accepts_less_than_twice_its_size()
+    {
+        LeaveUnread("blog", 35);
+        var brief = LeaveUnread("blog", 80);
+        var waiter = Enqueue("shop", 52);
+        brief.Dispose();
+
+        _time.Pass(TimeSpan.FromSeconds(1));
+
+        Assert.True(waiter.TryDequeue());
+        Assert.True(waiter.TryGrow(55 * MiB));
     }
 
     /// <summary>Clients read without pause. In each step, a random client's response grows by a MiB.</summary>
@@ -58,6 +111,7 @@ public sealed class ResponseQuotaTests
         for (var step = 0; step < 400_000; step++)
         {
             clients[random.Next(clients.Count)].MoveNext();
+            _time.Pass(TimeSpan.FromMicroseconds(500));
             Assert.True(_quota.Bytes <= Limit);
         }
 
@@ -79,6 +133,23 @@ public sealed class ResponseQuotaTests
                 while (waits && !reservation.TryDequeue());
             }
         }
+    }
+
+    private ResponseQuota.Account LeaveUnread(string user, int mebibytes)
+    {
+        var account = _quota.OpenAccount(user);
+        var reservation = account.Open(keyspace: 0, canWait: true)!;
+        Assert.True(reservation.TryGrow(mebibytes * MiB));
+        reservation.Complete();
+        return account;
+    }
+
+    private Reservation Enqueue(string user, int mebibytes)
+    {
+        var reservation = Open(user);
+        Assert.False(reservation.TryGrow(mebibytes * MiB));
+        Assert.True(reservation.TryEnqueue());
+        return reservation;
     }
 
     private Reservation Open(string user) => _quota.OpenAccount(user).Open(keyspace: 0, canWait: true)!;

@@ -49,7 +49,7 @@ internal sealed class MvccRows : IDisposable
     public void Write(string key, ulong commitTs, WriteRecord record) =>
         Store(ColumnFamily.Write, MvccKeys.Versioned(Key(key), commitTs), record.Encode());
 
-    public void Lock(string key, ulong startTs, LockKind kind = LockKind.Put, string value = "")
+    public void Lock(string key, ulong startTs, LockKind kind = LockKind.Put, string value = "", int secondaries = 0)
     {
         var record = new LockRecord
         {
@@ -57,6 +57,8 @@ internal sealed class MvccRows : IDisposable
             Primary = ByteString.CopyFromUtf8("primary"),
             StartTs = startTs,
             ShortValue = ByteString.CopyFromUtf8(value),
+            UseAsyncCommit = secondaries > 0,
+            Secondaries = [.. Enumerable.Range(0, secondaries).Select(i => ByteString.CopyFromUtf8($"{i}"))],
         };
         Store(ColumnFamily.Lock, Key(key), record.Encode());
     }

@@ -11,6 +11,7 @@ using TiKvActors.Actors.Stores;
 using TiKvActors.Actors.Workarounds;
 using TiKvActors.Cluster.Access;
 using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Regions;
@@ -298,7 +299,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
             return;
         }
 
-        memory.Keyspace = context?.KeyspaceId ?? 0;
+        memory.Keyspace = context is null ? 0 : KeyspaceOf(context);
         // A part of a routed request doesn't wait, because the whole request holds memory meanwhile.
         memory.CanWait = !isAdmitted && memory is not ForwardedResponder && RestartableRead.AppliesTo(message);
         if (memory.CanWait)
@@ -306,6 +307,12 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
         else
             Start(message, scope, store, watched?.Timeline, DeadlineOf(context));
     }
+
+    /// <summary>A part of a routed request has no user, and the keyspace in its context may be forged.</summary>
+    private uint KeyspaceOf(Context context) =>
+        context.Sender != RequestSender.Client && node.Counters.Leaderships.Find(context.RegionId) is { } leader
+            ? KeyspaceKeys.IdOfRegionKey(leader.StartKey.Span)?.Value ?? 0
+            : context.KeyspaceId;
 
     private void StartRestartable(
         IRegionRequest message,

@@ -22,7 +22,12 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     /// The size of the response to one part of a read. It holds the largest row, and fits into a frame, and into memory
     /// beside the whole response.
     /// </summary>
-    private const int MaxPartBytes = RequestLimits.MaxEntryBytes + (1 << 20);
+    private const int MaxPartBytes = RequestLimits.MaxEntryBytes + MaxOmittedBytes;
+
+    /// <summary>The space in a part's response for the keys whose values don't fit.</summary>
+    private const int MaxOmittedBytes = 1 << 20;
+
+    private const int OmittedPairOverheadBytes = 48;
 
     private const int MaxPartRows = 16_384;
 
@@ -312,7 +317,8 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         var result = (IPairsResponse)ResponseTypeLookup.ResponseTo(request);
         var pairs = new BatchGetCollector(result.Rows, maxResponseBytes);
         var batcher = new RegionBatcher(call.Regions, transport.Environment);
-        foreach (var chunk in keys.Chunk(MaxPartRows))
+        var pairBytes = keys.Select(key => key.Length).DefaultIfEmpty().Max() + OmittedPairOverheadBytes;
+        foreach (var chunk in keys.Chunk(Math.Clamp(MaxOmittedBytes / pairBytes, 1, MaxPartRows)))
             await batcher.RunAsync(call.Call, BatchKey.Of(chunk), GetAsync);
         return result;
 

@@ -26,7 +26,7 @@ internal readonly record struct ResponseMemory(
 /// <summary>Reserves the memory of one response.</summary>
 internal abstract class MemoryReservingResponder(ResponseMemory memory) : IResponder
 {
-    /// <summary>The keyspace that the request names.</summary>
+    /// <summary>The keyspace whose share applies if the account has no user.</summary>
     public uint Keyspace { get; set; }
 
     /// <summary>True if the request is a <see cref="RestartableRead"/>.</summary>
@@ -56,7 +56,7 @@ internal abstract class MemoryReservingResponder(ResponseMemory memory) : IRespo
         if (response is IRegionResponse { RegionError: not null })
             Reservation?.Dispose();
         else
-            Reservation?.Trim();
+            Reservation?.Complete();
     }
 }
 

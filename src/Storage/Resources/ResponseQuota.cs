@@ -12,6 +12,15 @@ internal sealed class ResponseQuota(long limitBytes)
 
     private const int MaxWaitersPerTenant = 256;
 
+    /// <summary>After this time, a waiter accepts less memory than it has queued for.</summary>
+    private static readonly TimeSpan _fullGrantWait = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>A response that is unsent for this long may be evicted.</summary>
+    private static readonly TimeSpan _evictionAge = TimeSpan.FromSeconds(3);
+
+    /// <summary>How long a tenant in the queue blocks those behind it. Long enough for an eviction.</summary>
+    private static readonly TimeSpan _maxTurn = TimeSpan.FromSeconds(5);
+
     private readonly Lock _gate = new();
     private readonly Dictionary<(string? User, uint Keyspace), Tenant> _tenants = [];
 
@@ -19,6 +28,8 @@ internal sealed class ResponseQuota(long limitBytes)
     private readonly List<Tenant> _queue = [];
     private long _bytes;
     private long _lastTicket;
+
+    public TimeProvider Time { get; init; } = TimeProvider.System;
 
     /// <summary>The bytes that are reserved now.</summary>
     public long Bytes => Volatile.Read(ref _bytes);
@@ -28,13 +39,17 @@ internal sealed class ResponseQuota(long limitBytes)
 
     private long FreeBytes => limitBytes - _bytes;
 
+    /// <summary>A tenant that holds no more than this doesn't queue behind the largest responses.</summary>
+    private long UnqueuedBytes => limitBytes / 8;
+
+    private TimeSpan Now => Time.GetElapsedTime(0);
+
     /// <param name="user">The tenant. Null for a trusted caller, whose tenant is the keyspace of each request.</param>
     public Account OpenAccount(string? user = null) => new(this, user);
 
     private bool IsNext(Tenant tenant, long ticket, long moreBytes)
     {
-        // A tenant that holds little doesn't queue behind the largest responses.
-        if (tenant.Bytes + moreBytes <= limitBytes / 8)
+        if (tenant.Bytes + moreBytes <= UnqueuedBytes)
             return true;
         if (tenant.Waiters.Count > 0 && tenant.Waiters.GetKeyAtIndex(0) < ticket)
             return false;
@@ -44,20 +59,45 @@ internal sealed class ResponseQuota(long limitBytes)
                 break;
             // A tenant that waits for its own responses to be read blocks no other.
             var needed = earlier.Bytes + earlier.Waiters.GetValueAtIndex(0);
-            if (needed / LargeShare <= limitBytes - needed)
+            var fitsNodeInUse = needed / LargeShare <= limitBytes - UnqueuedBytes - needed;
+            if (fitsNodeInUse && Now - earlier.QueuedAt < _maxTurn)
                 return false;
         }
 
         return true;
     }
 
+    private void Enqueue(Tenant tenant)
+    {
+        tenant.QueuedAt = Now;
+        _queue.Add(tenant);
+    }
+
+    /// <summary>
+    /// Evicts the call with the oldest unsent response of the user who holds the most, if that is more than a waiting
+    /// tenant would hold (max-min fairness). That call stays the oldest until it has ended.
+    /// </summary>
+    private void EvictAbove(long bytes)
+    {
+        var completedBy = Now - _evictionAge;
+        var largest = _tenants
+            .Values.Where(tenant => tenant.Bytes > bytes && tenant.Unsent.First?.Value.Since <= completedBy)
+            .MaxBy(tenant => tenant.Bytes);
+        // The callbacks must not run under the lock.
+        _ = largest?.Unsent.First!.Value.Eviction.CancelAsync();
+    }
+
     /// <summary>The reservations of a gRPC call or a gateway. Disposing of the account releases them all.</summary>
     internal sealed class Account(ResponseQuota quota, string? user) : IDisposable
     {
+        private readonly CancellationTokenSource? _eviction = user is null ? null : new();
         private HashSet<Reservation>? _open;
         private volatile bool _isDisposed;
 
         public bool IsDisposed => _isDisposed;
+
+        /// <summary>Canceled if the call must be aborted to free its memory. Never for a trusted caller.</summary>
+        public CancellationToken Evicted => _eviction?.Token ?? CancellationToken.None;
 
         /// <summary>Opens an empty reservation for one response.</summary>
         /// <param name="canWait">True if the request can run again after it has waited for memory.</param>
@@ -73,7 +113,7 @@ internal sealed class ResponseQuota(long limitBytes)
                     quota._tenants.Add(id, tenant = new Tenant(id));
                 tenant.Reservations++;
                 _open ??= [];
-                var reservation = new Reservation(quota, tenant, _open, ++quota._lastTicket, canWait);
+                var reservation = new Reservation(quota, tenant, _open, ++quota._lastTicket, canWait, _eviction);
                 _open.Add(reservation);
                 return reservation;
             }
@@ -103,13 +143,16 @@ internal sealed class ResponseQuota(long limitBytes)
         Tenant tenant,
         HashSet<Reservation> open,
         long ticket,
-        bool canWait
+        bool canWait,
+        CancellationTokenSource? eviction
     ) : IDisposable
     {
         private long _usedBytes;
 
         /// <summary>The size at which the response was refused; 0 if it wasn't.</summary>
         private long _refusedBytes;
+        private TimeSpan _queuedAt;
+        private LinkedListNode<(TimeSpan, CancellationTokenSource)>? _unsent;
 
         public long Bytes { get; private set; }
 
@@ -154,33 +197,45 @@ internal sealed class ResponseQuota(long limitBytes)
                 if (IsDisposed || _refusedBytes <= MaxOrdinaryBytes || tenant.Waiters.Count == MaxWaitersPerTenant)
                     return false;
                 if (tenant.Waiters.Count == 0)
-                    quota._queue.Add(tenant);
+                    quota.Enqueue(tenant);
                 var max = quota.MaxResponseBytes;
                 tenant.Waiters.Add(ticket, Math.Clamp(2 * _refusedBytes, max / 8, max));
-                _refusedBytes = 0;
+                _queuedAt = quota.Now;
                 _usedBytes = 0;
                 Resize(0);
                 return true;
             }
         }
 
-        /// <returns>True if the reservation now has the memory for which it has queued.</returns>
+        /// <returns>True if the reservation now has the memory to run again.</returns>
         public bool TryDequeue()
         {
             lock (quota._gate)
             {
-                if (!tenant.Waiters.TryGetValue(ticket, out var wanted) || !TryResize(wanted))
+                if (!tenant.Waiters.TryGetValue(ticket, out var wanted))
                     return false;
+                var least = Math.Min(wanted, _refusedBytes + _refusedBytes / 4);
+                var available = (LargeShare * quota.FreeBytes - tenant.Bytes) / (LargeShare + 1);
+                if (available < least && tenant.Waiters.GetKeyAtIndex(0) == ticket)
+                    quota.EvictAbove(tenant.Bytes + least);
+                var acceptsLess = quota.Now - _queuedAt >= _fullGrantWait;
+                if (!TryResize(acceptsLess ? Math.Clamp(available, least, wanted) : wanted))
+                    return false;
+                _refusedBytes = 0;
                 LeaveQueue();
                 return true;
             }
         }
 
-        /// <summary>Releases the memory that a complete response doesn't use.</summary>
-        public void Trim()
+        /// <summary>Marks the response as ready to be sent, and releases the memory that it doesn't use.</summary>
+        public void Complete()
         {
             lock (quota._gate)
+            {
                 Resize(Math.Min(Bytes, _usedBytes));
+                if (eviction is not null && !IsDisposed)
+                    _unsent ??= tenant.Unsent.AddLast((quota.Now, eviction));
+            }
         }
 
         public void Dispose()
@@ -190,6 +245,8 @@ internal sealed class ResponseQuota(long limitBytes)
                 if (!open.Remove(this))
                     return;
                 IsDisposed = true;
+                if (_unsent is not null)
+                    tenant.Unsent.Remove(_unsent);
                 LeaveQueue();
                 Resize(0);
                 tenant.Reservations--;
@@ -248,7 +305,7 @@ internal sealed class ResponseQuota(long limitBytes)
                 return;
             quota._queue.Remove(tenant);
             if (tenant.Waiters.Count > 0)
-                quota._queue.Add(tenant);
+                quota.Enqueue(tenant);
         }
     }
 
@@ -265,5 +322,11 @@ internal sealed class ResponseQuota(long limitBytes)
 
         /// <summary>The bytes for which reservations wait, by ticket.</summary>
         public SortedList<long, long> Waiters { get; } = [];
+
+        /// <summary>When the tenant last went to the end of the queue.</summary>
+        public TimeSpan QueuedAt { get; set; }
+
+        /// <summary>The complete responses that can be evicted, oldest first.</summary>
+        public LinkedList<(TimeSpan Since, CancellationTokenSource Eviction)> Unsent { get; } = [];
     }
 }

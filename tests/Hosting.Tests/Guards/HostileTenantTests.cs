@@ -67,6 +67,15 @@ public sealed class HostileTenantTests(ITestOutputHelper print) : IAsyncLifetime
         Assert.All(values, value => Assert.Equal(500_000, value?.Length));
         // The attack has reached its limit.
         Assert.Contains("max-responses-size", await unread[^1].Content.ReadAsStringAsync());
+        // These 40 MB fit only after an eviction.
+        var large = new RawBatchGetRequest
+        {
+            Context = new Context { ApiVersion = APIVersion.V2, MaxExecutionDurationMs = 60_000 },
+            Keys = { Enumerable.Repeat(Key('r', 2, "large"), 80) },
+        };
+        using var request = Post("/tikvpb.Tikv/RawBatchGet", WireBytes.Frame(large.ToByteArray()));
+        using var served = await _cluster.Http("blog", Ports.Store).SendAsync(request);
+        Assert.InRange((await served.Content.ReadAsByteArrayAsync()).Length, 40_000_000, 41_000_000);
         unread.ForEach(response => response.Dispose());
 
         async Task FillMemoryAsync()

@@ -26,9 +26,9 @@ public sealed class BatchCommandsStreamTests : IAsyncLifetime
     public Task DisposeAsync() => _system.Terminate();
 
     [Fact]
-    public async Task Unread_responses_are_bounded_in_bytes_and_none_is_lost()
+    public async Task Unread_responses_keep_their_memory_and_none_is_lost()
     {
-        const int Gets = 300;
+        const int Gets = 100;
         var stream = new BatchCommandsStream(
             _system,
             _system.ActorOf(Props.Create(() => new Store())),
@@ -42,7 +42,7 @@ public sealed class BatchCommandsStreamTests : IAsyncLifetime
         await Eventually.TrueAsync(() => !stream.HasRoom, "answers do not hold up requests");
         var more = stream.SubmitAsync(Batch(2 * Gets, 1, new RawPutRequest()), CancellationToken.None);
         Assert.False(more.IsCompleted);
-        Assert.InRange(_memory.Bytes, ResponseBacklog.MaxBytes - (2 * ValueBytes), ResponseBacklog.MaxBytes);
+        Assert.Equal(Gets * ValueBytes, _memory.Bytes);
 
         var taken = new Dictionary<ulong, BatchCommandsResponse.Types.Response>();
         var bytes = 0L;
@@ -60,10 +60,7 @@ public sealed class BatchCommandsStreamTests : IAsyncLifetime
         await taking;
         Assert.Equal(0, _memory.Bytes);
         Assert.Equal(Enumerable.Range(0, (2 * Gets) + 1).Select(i => (ulong)i), taken.Keys.Order());
-        Assert.InRange(bytes, ResponseBacklog.MaxBytes - (2 * ValueBytes), ResponseBacklog.MaxBytes + ValueBytes);
-        Assert.All(taken.Values.Where(r => r.RawGet is { Value.IsEmpty: true }), r =>
-            Assert.NotNull(r.RawGet.RegionError.ServerIsBusy)
-        );
+        Assert.InRange(bytes, Gets * ValueBytes, (Gets + 1) * ValueBytes);
         Assert.All(taken.Values.Where(r => r.RawPut is not null), r => Assert.Null(r.RawPut.RegionError));
     }
 

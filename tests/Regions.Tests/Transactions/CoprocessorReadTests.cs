@@ -82,7 +82,8 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
     [InlineData(true)]
     public void Large_request_without_paging_is_divided_into_buckets_that_fit(bool isDescending)
     {
-        _maxMemoryBytes = 40_000;
+        _maxMemoryBytes = 100_000;
+        _time.StepMillis = 0;
         _rows.Lock(Key(1500), 15);
         var request = Scan(isDescending, (0, Rows));
         request.Context.BucketsVersion = 1ul << 60;
@@ -95,6 +96,17 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         int[] bounds = [0, .. buckets.Keys.Select(key => int.Parse(key.Span[Table.Length..])), Rows];
         var found = bounds.Zip(bounds[1..]).SelectMany(bucket => IdsOf(Respond(Scan(isDescending, bucket))).Order());
         Assert.Equal(Enumerable.Range(0, Rows), found);
+    }
+
+    [Fact]
+    public void Slow_division_returns_the_buckets_so_far_before_its_deadline()
+    {
+        _maxMemoryBytes = 100_000;
+        _time.StepMillis = 100;
+
+        var response = Respond(Scan(false, (0, Rows)), deadline: _clock.Now + TimeSpan.FromSeconds(50));
+
+        Assert.Equal(2, response.RegionError.BucketVersionNotMatch?.Keys.Count);
     }
 
     [Fact]

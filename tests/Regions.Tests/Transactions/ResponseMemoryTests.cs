@@ -2,6 +2,7 @@ using Google.Protobuf;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Regions.Transactions;
+using TiKvActors.Regions.Transactions.Commands;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Tests.Transactions;
@@ -26,18 +27,17 @@ public sealed class ResponseMemoryTests : IDisposable
         ["batch get of one key"] = () =>
             new BatchGetRequest { Keys = { Enumerable.Repeat(_keys[0], Rows) }, Version = 1000 },
         ["secondary locks"] = () => new CheckSecondaryLocksRequest { Keys = { _keys }, StartVersion = 2000 },
-        ["pessimistic lock"] = () =>
-            new PessimisticLockRequest
+        ["pessimistic lock"] = () => LockRequest(_unlocked),
+        ["pessimistic lock of locked keys"] = () => LockRequest(_keys),
+        ["prewrite of locked keys"] = () =>
+            new PrewriteRequest
             {
-                Mutations =
-                {
-                    new Mutation { Op = Op.PessimisticLock, Key = _unlocked },
-                },
-                PrimaryLock = _unlocked,
+                Mutations = { _keys.Select(key => new Mutation { Op = Op.Del, Key = key }) },
+                PrimaryLock = _keys[0],
                 StartVersion = 1000,
-                ForUpdateTs = 1000,
-                ReturnValues = true,
             },
+        ["status with secondaries"] = () =>
+            new CheckTxnStatusRequest { PrimaryKey = ByteString.CopyFromUtf8("with secondaries"), LockTs = 3000 },
         ["compare-and-swap"] = () =>
             new RawCASRequest
             {
@@ -45,6 +45,8 @@ public sealed class ResponseMemoryTests : IDisposable
                 PreviousValue = ByteString.CopyFromUtf8(new string('v', ValueBytes)),
                 Value = _unlocked,
             },
+        ["versions with secondaries"] = () =>
+            new MvccGetByKeyRequest { Key = ByteString.CopyFromUtf8("with secondaries") },
         ["scan"] = () => new ScanRequest { Limit = Rows, Version = 1000 },
         ["scan of locks"] = () => new ScanLockRequest { MaxVersion = 5000 },
         ["versions"] = () => new MvccGetByKeyRequest { Key = _keys[0] },
@@ -59,6 +61,7 @@ public sealed class ResponseMemoryTests : IDisposable
     public ResponseMemoryTests()
     {
         _rows.Put("unlocked", 10, 11, new string('v', ValueBytes));
+        _rows.Lock("with secondaries", 3000, secondaries: 200);
         foreach (var key in _keys)
         {
             _rows.Put(key.ToStringUtf8(), 10, 11, new string('v', ValueBytes));
@@ -109,6 +112,35 @@ public sealed class ResponseMemoryTests : IDisposable
     }
 
     [Fact]
+    public void Pessimistic_lock_that_meets_a_lock_reserves_no_values() =>
+        Assert.Equal(0, Respond(LockRequest(_unlocked, _keys[0]), long.MaxValue).Reserved);
+
+    [Fact]
+    public void Pessimistic_lock_that_repeats_a_key_runs_as_a_scan()
+    {
+        var request = LockRequest([.. Enumerable.Repeat(_unlocked, 2000)]);
+        var scope = new RequestScope(new Responder(0), APIVersion.V1, int.MaxValue, IRegionEventListener.None);
+
+        var command = new TxnRequest(request, new PessimisticLock(request), TimeSpan.MaxValue, scope);
+
+        Assert.Equal((false, true), (command.CanRunInline, command.IsScan));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Routed_swap_without_memory_is_refused_unless_it_has_written(bool hasWritten)
+    {
+        var responder = new Responder(freeBytes: 0);
+        var scope = new RequestScope(responder, APIVersion.V1, int.MaxValue, IRegionEventListener.None);
+        var value = ByteString.CopyFrom(new byte[ValueBytes]);
+
+        scope.Respond(new RawCASResponse { Succeed = hasWritten, PreviousValue = value });
+
+        Assert.Equal(hasWritten, responder.Responses is [RawCASResponse { RegionError: null }]);
+    }
+
+    [Fact]
     public void Full_batch_get_stops_reading_values()
     {
         var request = new BatchGetRequest { Keys = { Enumerable.Repeat(_unlocked, 20_000) }, Version = 1000 };
@@ -133,6 +165,17 @@ public sealed class ResponseMemoryTests : IDisposable
                 freeBytes: 0
             ).Response.RegionError
         );
+
+    private static PessimisticLockRequest LockRequest(params ByteString[] keys) =>
+        new()
+        {
+            Mutations = { keys.Select(key => new Mutation { Op = Op.PessimisticLock, Key = key }) },
+            PrimaryLock = keys[0],
+            StartVersion = 1000,
+            ForUpdateTs = 1000,
+            ReturnValues = true,
+            WaitTimeout = -1,
+        };
 
     private (IRegionResponse Response, long Reserved) Respond(
         IRegionRequest request,

@@ -143,9 +143,7 @@ internal sealed class BatchCommandsStream
     {
         var charges = TakeCharges(responses.Batch);
         charges?.ForEach(charge => charge.EndTurns());
-        var bytes = _backlog.Add(responses.Batch, out var areReadsRefused);
-        if (areReadsRefused)
-            responses.Release();
+        var bytes = _backlog.Add(responses.Batch);
         _responses.Writer.TryWrite(new Unsent(responses, bytes, charges, Time.GetTimestamp()));
         Interlocked.Add(ref _unanswered, -responses.Batch.RequestIds.Count);
     }

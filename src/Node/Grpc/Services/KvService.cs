@@ -224,7 +224,10 @@ internal sealed class KvService(ActorBridge actors, StoreCallLimits rules, NodeA
     private ResponseQuota.Account MemoryOf(ServerCallContext context)
     {
         var memory = actors.Node.ResponseMemory.OpenAccount(RequestReader.Of(context).Account.Budget.Tenant);
-        context.GetHttpContext().Response.RegisterForDispose(memory);
+        var http = context.GetHttpContext();
+        http.Response.RegisterForDispose(memory);
+        if (memory.Evicted.CanBeCanceled)
+            http.Response.RegisterForDispose(memory.Evicted.Register(http.Abort));
         return memory;
     }
 

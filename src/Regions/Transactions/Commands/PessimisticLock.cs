@@ -60,7 +60,7 @@ internal sealed class PessimisticLock : TxnCommand
             );
         }
         var writes = new TxnWriteBatch();
-        var response = new PessimisticLockResponse();
+        var results = new Result[_requestKeys.Length];
         for (var i = 0; i < _requestKeys.Length; i++)
         {
             var key = _requestKeys[i];
@@ -77,9 +77,17 @@ internal sealed class PessimisticLock : TxnCommand
                 : LockAgain(reader, writes, key, found, mustNotExist);
             if (result.Error is not null)
                 return new TxnDecision.Respond(Fail(result.Error));
-            if (!result.Value.IsEmpty && Scope?.TryReserveRow(result.Value.Length) == false)
+            results[i] = result;
+        }
+
+        // Values are read last, so that a request that waits or fails holds no memory for them.
+        var response = new PessimisticLockResponse();
+        for (var i = 0; i < results.Length; i++)
+        {
+            var value = ReadValue(reader, _requestKeys[i], results[i]);
+            if (!value.IsEmpty && Scope?.TryReserveRow(value.Length) == false)
                 return new TxnDecision.Respond(new PessimisticLockResponse());
-            Add(response, result);
+            Add(response, results[i], value);
         }
 
         return new TxnDecision.Respond(response, writes);
@@ -151,7 +159,7 @@ internal sealed class PessimisticLock : TxnCommand
             },
             isNew: true
         );
-        return Found(reader, key, put, conflict?.CommitTs ?? 0);
+        return new Result(put, conflict?.CommitTs ?? 0);
     }
 
     /// <summary>
@@ -195,19 +203,13 @@ internal sealed class PessimisticLock : TxnCommand
             );
         }
 
-        return Found(reader, key, put, conflictTs);
+        return new Result(put, conflictTs);
     }
 
-    private Result Found(MvccReader reader, ByteString key, CommittedWrite? put, ulong conflictTs)
-    {
-        var wantsValue = _request.ReturnValues || conflictTs != 0;
-        return new Result
-        {
-            Exists = put is not null,
-            Value = put is { } found && wantsValue ? reader.ReadValue(key.Span, found.Write) : ByteString.Empty,
-            ConflictTs = conflictTs,
-        };
-    }
+    private ByteString ReadValue(MvccReader reader, ByteString key, Result result) =>
+        result.Put is { } put && (_request.ReturnValues || result.ConflictTs != 0)
+            ? reader.ReadValue(key.Span, put.Write)
+            : ByteString.Empty;
 
     private Result Conflict(ByteString key, CommittedWrite found) =>
         Result.Fail(
@@ -222,7 +224,7 @@ internal sealed class PessimisticLock : TxnCommand
         return response;
     }
 
-    private void Add(PessimisticLockResponse response, Result result)
+    private void Add(PessimisticLockResponse response, Result result, ByteString value)
     {
         if (IsForced)
         {
@@ -234,7 +236,7 @@ internal sealed class PessimisticLock : TxnCommand
                             ? PessimisticLockKeyResultType.LockResultNormal
                             : PessimisticLockKeyResultType.LockResultLockedWithConflict,
                     Existence = result.Exists,
-                    Value = result.Value,
+                    Value = value,
                     LockedWithConflictTs = result.ConflictTs,
                 }
             );
@@ -242,21 +244,19 @@ internal sealed class PessimisticLock : TxnCommand
         }
 
         if (_request.ReturnValues)
-            response.Values.Add(result.Value);
+            response.Values.Add(value);
         if (_request.ReturnValues || _request.CheckExistence)
             response.NotFounds.Add(!result.Exists);
     }
 
-    private readonly record struct Result()
+    /// <param name="ConflictTs">
+    /// The commit timestamp of a newer version in spite of which the key was locked; 0 if none.
+    /// </param>
+    private readonly record struct Result(CommittedWrite? Put, ulong ConflictTs)
     {
         public KeyError? Error { get; private init; }
 
-        public bool Exists { get; init; }
-
-        public ByteString Value { get; init; } = ByteString.Empty;
-
-        /// <summary>The commit timestamp of a newer version in spite of which the key was locked; 0 if none.</summary>
-        public ulong ConflictTs { get; init; }
+        public bool Exists => Put is not null;
 
         public static Result Fail(KeyError error) => new() { Error = error };
     }

@@ -11,6 +11,9 @@ namespace TiKvActors.Regions.Transactions.Commands;
 internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, TimeSpan deadline, RequestScope scope)
     : LatchedRequest(message.Context, deadline)
 {
+    /// <summary>The memory of the objects of a <see cref="KeyError"/> with a lock.</summary>
+    private const int ErrorObjectBytes = 400;
+
     private TxnCommand _command = command;
     private TxnDecision? _decision;
     private TxnCommand? _next;
@@ -23,10 +26,13 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 
     public override ulong ReadTs => _command.ReadTs;
 
-    // GC isn't quick even for a few keys: each can have any number of versions.
-    public override bool CanRunInline => base.CanRunInline && message is not GCRequest;
+    // GC isn't quick even for a few keys: each can have any number of versions. Values can have megabytes.
+    public override bool CanRunInline =>
+        base.CanRunInline
+        && message is not (GCRequest or PessimisticLockRequest { ReturnValues: true, Mutations.Count: > 1 });
 
-    public override bool IsScan => base.IsScan || message is GCRequest;
+    public override bool IsScan =>
+        base.IsScan || message is GCRequest or PessimisticLockRequest { Mutations.Count: > MaxPointKeys };
 
     public override bool AddsData => message is PrewriteRequest or PessimisticLockRequest or FlashbackToVersionRequest;
 
@@ -60,7 +66,22 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
         scope.DiscardRows();
         _command.Scope = scope;
         _decision = _command.Decide(reader, region);
+        var response = (_decision as TxnDecision.Respond)?.Response ?? (_decision as TxnDecision.WaitForLock)?.Refusal;
+        // Without memory, the response becomes an error, so the command must neither write nor wait.
+        if (!scope.TryReserveRow(MemoryOfLocks(response)))
+            _decision = new TxnDecision.Respond(Protocol.ResponseTypeLookup.ResponseTo(message));
     }
+
+    /// <summary>Returns the memory of the locks that a response reports, which can far exceed its request.</summary>
+    private static int MemoryOfLocks(IMessage? response) =>
+        response switch
+        {
+            IKeyErrorsResponse { Errors.Count: > 0 and var errors } => response.CalculateSize()
+                + errors * ErrorObjectBytes,
+            CheckTxnStatusResponse { LockInfo.Secondaries.Count: var keys } => response.CalculateSize()
+                + keys * RequestScope.KeyObjectBytes,
+            _ => 0,
+        };
 
     public override Error? CheckOpen(Region region) =>
         ImportFence.CheckOpen(region)

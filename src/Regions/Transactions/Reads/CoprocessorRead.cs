@@ -74,8 +74,8 @@ internal sealed class CoprocessorRead : SnapshotRead
     {
         _request = request;
         _nonce = nonce;
-        // Two buckets must still fit when their buffered rows are encoded, which triples their memory.
-        _buckets = new BucketPlanner(Math.Min(scope.MaxMemoryBytes / 8, scope.MaxResponseBytes / 2));
+        // Two buckets fit into the memory that another tenant always leaves.
+        _buckets = new BucketPlanner(Math.Min(scope.MaxMemoryBytes / 20, scope.MaxResponseBytes / 2));
         _keyspaceBytes = request.Context.ApiVersion == APIVersion.V2 ? KeyspaceKeys.PrefixBytes : 0;
         var keys = new TxnKeyValidator(request.Context, scope.Mode);
         _ranges = [.. RangesOf(request).SelectMany(r => keys.RegionRangesOf(r.Start, r.End))];
@@ -324,7 +324,7 @@ internal sealed class CoprocessorRead : SnapshotRead
         var tableKey = key[_keyspaceBytes..];
         if (_request.PagingSize == 0 && _buckets.Advance(tableKey.Span, _handlerBytes))
         {
-            if (_buckets.IsFull)
+            if (_buckets.IsFull || _isPageTimeUp)
                 return Outcome.ScanIsOver;
             _handler = CreateHandler();
             _handlerBytes = _handler.MemoryBytes;

@@ -30,10 +30,9 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
     /// The remaining space for values, after which pairs get an error instead. client-go reads the key of such a pair
     /// with a get, and TiDB can't ask for smaller pages. Other clients don't set <c>request_source</c>.
     /// </summary>
-    private long _valueBytesLeft =
-        request.Context.RequestSource.Length > 0
-            ? Math.Min(scope.MaxMemoryBytes, scope.MaxResponseBytes) / 2
-            : long.MaxValue;
+    private long _valueBytesLeft = request.Context is { RequestSource.Length: > 0, Sender: RequestSender.Client }
+        ? Math.Min(scope.MaxMemoryBytes, scope.MaxResponseBytes) / 2
+        : long.MaxValue;
 
     public override bool IsScan => true;
 

@@ -109,6 +109,9 @@ internal static class MvccInfos
             info.Lock = reader.ReadLock(key.Span) is { } found ? Describe(found) : null;
         var end = MvccKeys.EndOf(key.Span);
         var left = scope.MaxResponseBytes - info.CalculateSize();
+        var secondaries = info.Lock?.Secondaries.Count ?? 0;
+        if (!scope.TryReserveRow(info.CalculateSize() + secondaries * RequestScope.KeyObjectBytes))
+            return info;
         using var writes = snapshot.OpenCursor(ColumnFamily.Write, key.Span, end);
         for (writes.SeekToFirst(); writes.Valid; writes.Next())
         {
