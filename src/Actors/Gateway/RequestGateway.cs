@@ -30,7 +30,7 @@ namespace TiKvActors.Actors.Gateway;
 /// came in a batch or not. Each request is answered as soon as it is done. A node with many cores has further gateways
 /// for its gRPC and in-process clients. <see cref="ApiV1Requests"/> are routed, although they name a region.
 /// </summary>
-internal sealed class RequestGateway(TikvSettings settings, NodeState node) : UntypedActor
+internal sealed class RequestGateway(TikvSettings settings, NodeState node) : UntypedActor, IWithTimers
 {
     /// <summary>
     /// The gateway sends this message to itself. It arrives after everything that is already in the mailbox.
@@ -88,6 +88,8 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
         _responses.Dispose();
         Context.System.EventStream.Unsubscribe(Self);
     }
+
+    public ITimerScheduler Timers { get; set; } = null!;
 
     protected override void OnReceive(object message)
     {
@@ -338,7 +340,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
         while (_waitingReads.RemoveAll(read => read.Poll(now)) > 0)
             ScheduleSendToPeers();
         if (_waitingReads.Count > 0)
-            Context.System.Scheduler.ScheduleTellOnce(_pollInterval, Self, new PollWaitingReads(), Self);
+            Timers.StartSingleTimer(nameof(PollWaitingReads), new PollWaitingReads(), _pollInterval);
     }
 
     private void Start(

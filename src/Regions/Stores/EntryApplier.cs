@@ -1,4 +1,3 @@
-using Google.Protobuf;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Peers;

@@ -2,12 +2,9 @@ using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Scheduler;
-using TiKvActors.Regions.Stores;
-using TiKvActors.Regions.Tests.Peers;
 using TiKvActors.Regions.Transactions;
 using TiKvActors.Storage;
 

@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Errorpb;
-using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
