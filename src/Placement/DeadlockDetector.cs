@@ -15,8 +15,8 @@ namespace TiKvActors.Placement;
 internal sealed class DeadlockDetector(TimeSpan lifetime)
 {
     /// <summary>
-    /// The number of waits that one search follows, as in InnoDB. Otherwise a long chain of waits would cost PD quadratic
-    /// time. A cycle that is missed ends with a lock wait timeout.
+    /// The number of waits that one search follows, as in InnoDB. Otherwise a long chain of waits would cost PD
+    /// quadratic time. A cycle that is missed ends with a lock wait timeout.
     /// </summary>
     private const int MaxSearchSteps = 200;
 

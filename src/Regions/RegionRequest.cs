@@ -133,8 +133,8 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
             : base.CheckOpen(region);
 
     /// <summary>
-    /// Returns whether this request, if it reads at a timestamp, may read one of the keys. The peer asks for every commit
-    /// in progress, so a large request returns true without a search.
+    /// Returns whether this request, if it reads at a timestamp, may read one of the keys. The peer asks for every
+    /// commit in progress, so a large request returns true without a search.
     /// </summary>
     public virtual bool MayReadAny(SortedKeys keys) => false;
 

@@ -13,7 +13,9 @@ namespace TiKvActors.Cluster.Access;
 /// </summary>
 internal sealed class StoreAuthorizer(IStoreAuthorizerHost store)
 {
-    /// <summary>A range deletion slows all reads of the store until it is flushed, however small its range is.</summary>
+    /// <summary>
+    /// A range deletion slows all reads of the store until it is flushed, however small its range is.
+    /// </summary>
     private const int MaxRangeDeletionsPerSecond = 100;
 
     private readonly ConcurrentDictionary<uint, TokenBucket> _buckets = new();

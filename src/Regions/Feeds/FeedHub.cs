@@ -79,8 +79,8 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
     }
 
     /// <summary>
-    /// Forwards what the appliers have written, reads one slice of a scan for each user, and sends what clients have space
-    /// for.
+    /// Forwards what the appliers have written, reads one slice of a scan for each user, and sends what clients have
+    /// space for.
     /// </summary>
     /// <returns>True if there may be more to do immediately.</returns>
     public bool Work()

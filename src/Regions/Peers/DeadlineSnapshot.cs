@@ -8,9 +8,9 @@ namespace TiKvActors.Regions.Peers;
 internal sealed class ReadDeadlineException() : Exception("the deadline has passed");
 
 /// <summary>
-/// Ends the reads of one request soon after a deadline, with a <see cref="ReadDeadlineException"/>. So no loop over keys,
-/// ranges or versions needs a check of its own. A request that takes only a few steps always finishes. Doesn't own the
-/// snapshot; not thread-safe.
+/// Ends the reads of one request soon after a deadline, with a <see cref="ReadDeadlineException"/>. So no loop over
+/// keys, ranges or versions needs a check of its own. A request that takes only a few steps always finishes. Doesn't
+/// own the snapshot; not thread-safe.
 /// </summary>
 internal sealed class DeadlineSnapshot(IDataSnapshot snapshot, TimeSpan deadline, MonotonicClock clock) : IDataSnapshot
 {

@@ -14,7 +14,9 @@ internal static class SavedSizeScans
     /// <summary>Returns an upper bound of a region's size; null if it has no recent size scan.</summary>
     public static RangeSize? FindSize(DataEngine engine, Region region) => FindRecent(engine, region)?.MaxSize;
 
-    /// <summary>Returns a region's <see cref="SizeScanResult.RowsOfPart"/>; null if it has no recent size scan.</summary>
+    /// <summary>
+    /// Returns a region's <see cref="SizeScanResult.RowsOfPart"/>; null if it has no recent size scan.
+    /// </summary>
     public static long? FindRowsOfPart(DataEngine engine, Region region) =>
         FindRecent(engine, region)?.SizeScan?.RowsOfPart;
 

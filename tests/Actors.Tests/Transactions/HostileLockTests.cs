@@ -11,7 +11,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Actors.Tests.Transactions;
 
-/// <summary>Tests that GC resolves every lock that a region accepts, even from a client that ignores the protocol.</summary>
+/// <summary>
+/// Tests that GC resolves every lock that a region accepts, even from a client that ignores the protocol.
+/// </summary>
 public sealed class HostileLockTests : IRegionCaller
 {
     private static readonly ulong[] _starts = [10, 11, 12];
@@ -36,10 +38,9 @@ public sealed class HostileLockTests : IRegionCaller
                 _region.Execute(request);
             }
 
+            var history = requests.Select(request => $"{request.Descriptor.Name} {request}");
             if (await Record.ExceptionAsync(CollectAsync) is { } failure)
-                Assert.Fail(
-                    $"seed {seed}: {failure.Message}\n{string.Join('\n', requests.Select(r => $"{r.Descriptor.Name} {r}"))}"
-                );
+                Assert.Fail($"seed {seed}: {failure.Message}\n{string.Join('\n', history)}");
         }
     }
 

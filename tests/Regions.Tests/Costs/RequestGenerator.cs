@@ -24,7 +24,9 @@ internal enum ListStyle
 /// <param name="prefix">Eight bytes with which all keys begin.</param>
 internal sealed class RequestGenerator(string prefix, ListStyle style)
 {
-    /// <summary>The dimension in which all lists of a request are long, so that they can be compared with each other.</summary>
+    /// <summary>
+    /// The dimension in which all lists of a request are long, so that they can be compared with each other.
+    /// </summary>
     public const string AllLists = "all lists";
 
     /// <summary>Like <see cref="AllLists"/>, and the primary key is long, too. Each lock repeats it.</summary>

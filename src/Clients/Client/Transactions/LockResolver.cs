@@ -69,7 +69,9 @@ internal sealed class LockResolver
         return inTheWay;
     }
 
-    /// <summary>Removes locks. Their transactions are rolled back unless they are committed, even if they are alive.</summary>
+    /// <summary>
+    /// Removes locks. Their transactions are rolled back unless they are committed, even if they are alive.
+    /// </summary>
     public Task AbortAsync(Call call, IReadOnlyList<LockInfo> locks) =>
         _transactions.ClearAsync(new Requests(_cluster, call), locks, now: ulong.MaxValue);
 

@@ -94,8 +94,8 @@ internal sealed class PessimisticLock : TxnCommand
     }
 
     /// <summary>
-    /// Waits for the first lock. The refusal names further locks of other transactions, so that the client can resolve them
-    /// together if those transactions are dead.
+    /// Waits for the first lock. The refusal names further locks of other transactions, so that the client can resolve
+    /// them together if those transactions are dead.
     /// </summary>
     private TxnDecision Wait(MvccReader reader, int first, LockRecord found)
     {
