@@ -14,6 +14,16 @@ public sealed class ResponseQuotaTests
     public ResponseQuotaTests() => _quota = new(Limit) { Time = _time };
 
     [Fact]
+    public void Stalled_call_of_a_trusted_client_leaves_memory_for_its_keyspace()
+    {
+        var stalled = _quota.OpenAccount();
+        for (var i = 0; i < 1000; i++)
+            stalled.Open(keyspace: 0, canWait: false)!.TryGrow(MiB / 2);
+
+        Assert.True(_quota.OpenAccount().Open(keyspace: 0, canWait: false)!.TryGrow(8 * MiB));
+    }
+
+    [Fact]
     public void Unread_responses_of_one_user_leave_memory_for_another()
     {
         var hostile = _quota.OpenAccount("hostile");

@@ -26,6 +26,8 @@ internal readonly record struct ResponseMemory(
 /// <summary>Reserves the memory of one response.</summary>
 internal abstract class MemoryReservingResponder(ResponseMemory memory) : IResponder
 {
+    private bool _isAnswered;
+
     /// <summary>The keyspace whose share applies if the account has no user.</summary>
     public uint Keyspace { get; set; }
 
@@ -39,16 +41,30 @@ internal abstract class MemoryReservingResponder(ResponseMemory memory) : IRespo
 
     protected ResponseMemory Memory => memory;
 
-    public abstract void Respond(IMessage response);
+    public void Respond(IMessage response)
+    {
+        // A lock object of its own would cost every request an allocation.
+        lock (this)
+            _isAnswered = true;
+        Send(response);
+    }
 
     public virtual bool TryReserve(long bytes)
     {
         if (HeapMonitor.OfProcess.IsNearlyFull())
             return false;
-        Reservation ??= memory.Account.Open(Keyspace, CanWait);
-        Reservation?.Producer = memory.Producer;
-        return Reservation?.TryGrow(bytes) == true;
+        lock (this)
+        {
+            // A leader that steps down answers commands that a reader still evaluates. Nobody would release the memory.
+            if (_isAnswered)
+                return false;
+            Reservation ??= memory.Account.Open(Keyspace, CanWait);
+            Reservation?.Producer = memory.Producer;
+            return Reservation?.TryGrow(bytes) == true;
+        }
     }
+
+    protected abstract void Send(IMessage response);
 
     protected void ReleaseUnused(IMessage response)
     {
@@ -65,7 +81,7 @@ internal sealed class UnaryResponder(IActorRef sender, ResponseMemory memory) : 
 {
     private IActorRef _sender = sender;
 
-    public override void Respond(IMessage response)
+    protected override void Send(IMessage response)
     {
         if (Memory.IsMetered)
             ReleaseUnused(response);
@@ -88,7 +104,7 @@ internal sealed class ForwardedResponder(IActorRef sender, BulkRoute route, Resp
         return (total < BulkRoute.MinBytes || route.Backlog.AdmitsResponse(total)) && base.TryReserve(bytes);
     }
 
-    public override void Respond(IMessage response)
+    protected override void Send(IMessage response)
     {
         Reservation?.Dispose();
         if (response.CalculateSize() < BulkRoute.MinBytes)
@@ -102,7 +118,7 @@ internal sealed class ForwardedResponder(IActorRef sender, BulkRoute route, Resp
 internal sealed class BatchResponder(BatchResponseCollector replies, ulong requestId)
     : MemoryReservingResponder(replies.Memory)
 {
-    public override void Respond(IMessage response)
+    protected override void Send(IMessage response)
     {
         ReleaseUnused(response);
         replies.Add(requestId, BatchCommandsCases.ToResponse(response), Reservation);

@@ -96,6 +96,12 @@ internal sealed class ResponseQuota(long limitBytes)
 
         public bool IsDisposed => _isDisposed;
 
+        /// <summary>The bytes of the account's responses that are not large.</summary>
+        public long OrdinaryBytes { get; set; }
+
+        /// <summary>Trusted callers share a tenant and are never evicted, so one that stalls must leave room.</summary>
+        public long MaxOrdinaryBytes => user is null ? quota.FreeBytes / 2 : long.MaxValue;
+
         /// <summary>Canceled if the call must be aborted to free its memory. Never for a trusted caller.</summary>
         public CancellationToken Evicted => _eviction?.Token ?? CancellationToken.None;
 
@@ -113,7 +119,7 @@ internal sealed class ResponseQuota(long limitBytes)
                     quota._tenants.Add(id, tenant = new Tenant(id));
                 tenant.Reservations++;
                 _open ??= [];
-                var reservation = new Reservation(quota, tenant, _open, ++quota._lastTicket, canWait, _eviction);
+                var reservation = new Reservation(quota, this, tenant, _open, ++quota._lastTicket, canWait, _eviction);
                 _open.Add(reservation);
                 return reservation;
             }
@@ -140,6 +146,7 @@ internal sealed class ResponseQuota(long limitBytes)
     /// <param name="ticket">Orders reservations by age.</param>
     internal sealed class Reservation(
         ResponseQuota quota,
+        Account account,
         Tenant tenant,
         HashSet<Reservation> open,
         long ticket,
@@ -282,7 +289,7 @@ internal sealed class ResponseQuota(long limitBytes)
             var free = quota.FreeBytes - more;
             var fits =
                 bytes <= MaxOrdinaryBytes
-                    ? tenant.OrdinaryBytes - Bytes <= free
+                    ? tenant.OrdinaryBytes - Bytes <= free && account.OrdinaryBytes - Bytes <= account.MaxOrdinaryBytes
                     : (tenant.Bytes + more) / LargeShare <= free && quota.IsNext(tenant, ticket, more);
             if (IsDisposed || IsAbandoned || !fits)
                 return false;
@@ -295,8 +302,10 @@ internal sealed class ResponseQuota(long limitBytes)
             quota._bytes += bytes - Bytes;
             tenant.Bytes += bytes - Bytes;
             tenant.OrdinaryBytes -= OrdinaryBytes;
+            account.OrdinaryBytes -= OrdinaryBytes;
             Bytes = bytes;
             tenant.OrdinaryBytes += OrdinaryBytes;
+            account.OrdinaryBytes += OrdinaryBytes;
         }
 
         private void LeaveQueue()

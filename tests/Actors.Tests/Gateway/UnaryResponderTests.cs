@@ -9,6 +9,19 @@ namespace TiKvActors.Actors.Tests.Gateway;
 public sealed class UnaryResponderTests
 {
     [Fact]
+    public void Request_that_is_answered_reserves_nothing()
+    {
+        var quota = new ResponseQuota(1 << 20);
+        var memory = new ResponseMemory(quota.OpenAccount(), IsMetered: true, Producer: quota.OpenAccount());
+        var responder = new UnaryResponder(ActorRefs.Nobody, memory);
+
+        responder.Respond(new PessimisticLockResponse());
+
+        Assert.False(responder.TryReserve(10_000));
+        Assert.Equal(0, quota.Bytes);
+    }
+
+    [Fact]
     public void Answered_request_does_not_keep_its_response_alive()
     {
         using var account = new ResponseQuota(1 << 20).OpenAccount();

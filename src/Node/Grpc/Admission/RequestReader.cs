@@ -207,7 +207,10 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
         return CheckLength(BinaryPrimitives.ReadUInt32BigEndian(header[1..]));
     }
 
-    /// <summary>Pays in doubling steps, so that a client can reserve memory only by sending bytes.</summary>
+    /// <summary>
+    /// A tenant pays in doubling steps, so that it can reserve memory only by sending bytes. Others pay at once, so
+    /// that two long messages never wait for each other.
+    /// </summary>
     private async ValueTask ReadBodyAsync(int length, bool mayWait, CancellationToken cancellation)
     {
         if (length == 0)
@@ -217,7 +220,7 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
         CheckComplete(buffer, wanted);
         while (wanted < length)
         {
-            wanted = (int)Math.Min(length, 2 * buffer.Length);
+            wanted = account.Budget.Tenant is null ? length : (int)Math.Min(length, 2 * buffer.Length);
             // A pipe returns bytes that are all examined only after it has received more.
             _body.AdvanceTo(buffer.Start, examined: buffer.GetPosition(Math.Min(buffer.Length, length - 1)));
             await PayForMessageAsync(wanted, mayWait, cancellation);
