@@ -97,6 +97,7 @@ public sealed class SafePointsTests
         Refused(_points.SetBarrier(SafePointTable.GcWorker, 10, 1, Noon), SafePointTable.GcWorker);
         Refused(_points.RemoveBarrier(SafePointTable.GcWorker), SafePointTable.GcWorker);
         Refused(_points.SetBarrier(new string('b', 257), 10, 1, Noon), "257", "256");
+        Refused(_points.SetBarrier("b\e[2J", 10, 1, Noon), "control characters");
         Take(_points.SetBarrier("b", 10, 1, Noon));
 
         static void Refused(SafePointDecision decision, params string[] named)

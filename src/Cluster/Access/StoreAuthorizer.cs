@@ -18,6 +18,9 @@ internal sealed class StoreAuthorizer(IStoreAuthorizerHost store)
     /// </summary>
     private const int MaxRangeDeletionsPerSecond = 100;
 
+    /// <summary>A range deletion counts once more for each so many bytes of its bounds.</summary>
+    private const int BytesPerRangeDeletion = 1024;
+
     private readonly ConcurrentDictionary<uint, TokenBucket> _buckets = new();
     private readonly ConcurrentDictionary<uint, TokenBucket> _rangeDeletions = new();
     private readonly ReadOnlyLockResolver _readerLocks = new(store);
@@ -91,8 +94,8 @@ internal sealed class StoreAuthorizer(IStoreAuthorizerHost store)
         return request switch
         {
             ResolveLockRequest resolve => CheckOutcomes(resolve),
-            RawDeleteRangeRequest when !rules.Allow(caller, AccessLevel.Admin) => CheckDeletionRate(
-                request,
+            RawDeleteRangeRequest deletion when !rules.Allow(caller, AccessLevel.Admin) => CheckDeletionRate(
+                deletion,
                 permission.Keyspace,
                 now
             ),
@@ -100,13 +103,23 @@ internal sealed class StoreAuthorizer(IStoreAuthorizerHost store)
         };
     }
 
-    private AccessDecision CheckDeletionRate(IRegionRequest request, uint keyspace, TimeSpan now) =>
-        _rangeDeletions.GetOrAdd(keyspace, _ => TokenBucket.PerSecond()).TryTake(MaxRangeDeletionsPerSecond, now)
+    private AccessDecision CheckDeletionRate(RawDeleteRangeRequest request, uint keyspace, TimeSpan now) =>
+        _rangeDeletions
+            .GetOrAdd(keyspace, _ => TokenBucket.PerSecond())
+            .TryTake(MaxRangeDeletionsPerSecond, now, count: WeightOf(request))
             ? default
             : AccessDecision.Busy(
                 request,
                 $"users may delete {MaxRangeDeletionsPerSecond} ranges per second in a keyspace"
             );
+
+    /// <summary>Bounds that are too long must reach the region, whose refusal is final.</summary>
+    private static int WeightOf(RawDeleteRangeRequest request) =>
+        1
+        + (
+            Math.Min(request.StartKey.Length + request.EndKey.Length, 2 * RequestLimits.MaxKeyBytes)
+            / BytesPerRangeDeletion
+        );
 
     /// <summary>
     /// Refuses commits in the far future, until which a log backup would have to keep its files. Regions accept them,

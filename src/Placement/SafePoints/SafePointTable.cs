@@ -115,6 +115,9 @@ internal sealed class SafePointTable
     {
         if (ValidateBarrierId(id) is { } reason)
             return Refuse(reason);
+        // Users choose ids, and administrators see them in their terminals.
+        if (id.Any(char.IsControl))
+            return Refuse("a barrier's id must not contain control characters");
         if (ttlSeconds <= 0)
             return Refuse($"barrier {id} has a TTL of {ttlSeconds} s, which must be positive");
         if (ts < Txn)

@@ -12,7 +12,13 @@ internal sealed class ReadDeadlineException() : Exception("the deadline has pass
 /// keys, ranges or versions needs a check of its own. A request that takes only a few steps always finishes. Doesn't
 /// own the snapshot; not thread-safe.
 /// </summary>
-internal sealed class DeadlineSnapshot(IDataSnapshot snapshot, TimeSpan deadline, MonotonicClock clock) : IDataSnapshot
+/// <param name="read">A read that also ends when its caller has left.</param>
+internal sealed class DeadlineSnapshot(
+    IDataSnapshot snapshot,
+    TimeSpan deadline,
+    MonotonicClock clock,
+    ReadRequest? read = null
+) : IDataSnapshot
 {
     private const int StepsBetweenClockReadings = 128;
 
@@ -44,7 +50,7 @@ internal sealed class DeadlineSnapshot(IDataSnapshot snapshot, TimeSpan deadline
     private void Step()
     {
         _steps++;
-        if (_steps % StepsBetweenClockReadings == 0 && clock.Now >= deadline)
+        if (_steps % StepsBetweenClockReadings == 0 && (clock.Now >= deadline || read is { IsCanceled: true }))
             throw new ReadDeadlineException();
     }
 

@@ -19,7 +19,7 @@ internal static class ReadExecutor
     {
         try
         {
-            Execute(task, new DeadlineSnapshot(snapshot, task.Request.Deadline, clock), clock);
+            Execute(task, new DeadlineSnapshot(snapshot, task.Request.Deadline, clock, task.Request), clock);
             return null;
         }
         catch (ReadDeadlineException)

@@ -19,6 +19,7 @@ internal sealed partial class DataEngine : IDataEngine
     private readonly SyncWatermark _watermark;
     private readonly ColumnFamilyHandle[] _families;
     private readonly string _path;
+    private readonly RangeTombstoneCounter _tombstones = new();
     private readonly Lock _syncGate = new();
     private readonly EngineWatchdog _watch;
     private readonly CorruptionMarker _damage;
@@ -52,7 +53,7 @@ internal sealed partial class DataEngine : IDataEngine
             .Database(settings)
             .SetWalRecoveryMode(Recovery.PointInTime)
             .TrackAndVerifyWals();
-        var familyOptions = EngineOptions.Family(settings, cache).FilterWriteBuffers().LimitRangeDeletions();
+        var familyOptions = EngineOptions.Family(settings, cache).FilterWriteBuffers();
         _damage = new CorruptionMarker(path);
         familyOptions.SetDisableAutoCompactions(_damage.ExistedAtOpen ? 1 : 0);
         var expiry = new ExpiryFilter();
@@ -171,7 +172,21 @@ internal sealed partial class DataEngine : IDataEngine
             deleted?.ForEach(Space.NoteDeleted);
             Interlocked.Increment(ref _writes);
             FailPoints.Hit(FailPoints.DataWritten);
+            foreach (var (family, start, end) in batch.DeletedRanges)
+            {
+                if (_tombstones.Add(family, start.Length + end.Length))
+                    BeginFlush(family);
+            }
         });
+
+    private void BeginFlush(ColumnFamily family)
+    {
+        var options = new FlushOptions().SetWaitForFlush(false);
+        // Otherwise RocksDB would wait until another file can't slow down writes.
+        Native.Instance.rocksdb_flushoptions_set_allow_write_stall(options.Handle, 1);
+        Native.Instance.rocksdb_flush_cf(_db.Handle, options.Handle, Handle(family).Handle);
+        GC.KeepAlive(options);
+    }
 
     /// <summary>Makes everything written before the call durable. Concurrent calls share one sync.</summary>
     /// <exception cref="RocksDbException">

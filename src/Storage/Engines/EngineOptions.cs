@@ -140,13 +140,6 @@ internal static class EngineOptions
     public static ColumnFamilyOptions FilterWriteBuffers(this ColumnFamilyOptions options) =>
         options.Set("memtable_whole_key_filtering=true;memtable_prefix_bloom_size_ratio=0.01");
 
-    /// <summary>
-    /// Flushes a write buffer that has many range deletions. After each new one, the next read indexes all of them
-    /// again, which takes quadratic time if they overlap.
-    /// </summary>
-    public static ColumnFamilyOptions LimitRangeDeletions(this ColumnFamilyOptions options) =>
-        options.Set("memtable_max_range_deletions=256");
-
     /// <summary>Sets options by name. RocksDB's C API doesn't have a function for each one.</summary>
     private static unsafe ColumnFamilyOptions Set(this ColumnFamilyOptions options, string assignments)
     {

@@ -123,15 +123,21 @@ public sealed class RequestCostTests : IDisposable
         }
     }
 
-    [Fact]
-    public async Task Range_deletions_are_flushed_before_they_make_all_reads_slow()
+    [Theory]
+    [InlineData(300, 1)]
+    [InlineData(30, 8000)]
+    public async Task Range_deletions_are_flushed_before_they_make_all_reads_slow(int count, int boundBytes)
     {
         var engine = _store.Engines.Data;
         var before = engine.Files.TableBytes;
-        for (var i = 0; i < 300; i++)
+        for (var i = 0; i < count; i++)
         {
             using var batch = engine.NewBatch();
-            batch.DeleteRange(ColumnFamily.Default, TestStore.Bytes($"a{i:D3}"), TestStore.Bytes($"b{i:D3}"));
+            batch.DeleteRange(
+                ColumnFamily.Default,
+                TestStore.Bytes($"a{i:D3}".PadRight(boundBytes)),
+                TestStore.Bytes($"b{i:D3}".PadRight(boundBytes))
+            );
             engine.Write(batch);
         }
 
