@@ -1,10 +1,9 @@
 using Google.Protobuf;
 using Grpc.Core;
 using TiKvActors.Cluster.Access;
-using TiKvActors.Coprocessor.Jobs;
-using TiKvActors.Coprocessor.Types;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Serialization;
+using TiKvActors.Regions.Transactions.Reads;
 using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Node.Grpc.Admission;
@@ -109,16 +108,7 @@ internal sealed class CallAccount : IDisposable
     {
         if (Budget.Tenant is null || request is not Protocol.Coprocessorpb.Request plan)
             return null;
-        try
-        {
-            var limit = Limits.MaxObjectBytes;
-            var fits = CoprocessorHandler.MeasurePlan(plan.Tp, plan.Data, limit) <= limit;
-            return fits ? null : Refuse(RequestLimits.TooManyElements(limit));
-        }
-        catch (UnsupportedRequestException e)
-        {
-            return Refuse(e.Message);
-        }
+        return CoprocessorRead.CheckPlanSize(plan, Limits.MaxObjectBytes) is { } reason ? Refuse(reason) : null;
     }
 
     /// <summary>Pays for a tenant's long response that has reserved no memory, until the call ends.</summary>

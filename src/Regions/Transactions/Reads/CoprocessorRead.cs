@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.Coprocessor.Jobs;
 using TiKvActors.Coprocessor.Types;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Coprocessorpb;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
@@ -119,6 +120,20 @@ internal sealed class CoprocessorRead : SnapshotRead
             : RangesOf(request)
                 .Select(range => keys.CheckKeyspace(range.Start, range.End))
                 .FirstOrDefault(refusal => refusal is not null);
+
+    /// <returns>Why the plan can't be parsed into so many bytes of objects; null if it can.</returns>
+    public static string? CheckPlanSize(Request request, long maxObjectBytes)
+    {
+        try
+        {
+            var fits = CoprocessorHandler.MeasurePlan(request.Tp, request.Data, maxObjectBytes) <= maxObjectBytes;
+            return fits ? null : RequestLimits.TooManyElements(maxObjectBytes);
+        }
+        catch (UnsupportedRequestException e)
+        {
+            return e.Message;
+        }
+    }
 
     public override ByteString? PickKey(Random random) => _bounds?.Start;
 
