@@ -51,14 +51,14 @@ public sealed class MemoryTests(ITestOutputHelper print)
         using (var channel = ServerCluster.ChannelTo(server.StoreOf(0)))
         {
             var store = new Tikv.TikvClient(channel);
-            for (var i = 0; i < Readers; i++)
+            await ForAllReadersAsync(async () =>
             {
                 var stream = store.BatchCommands();
                 await stream.RequestStream.WriteAsync(
                     new() { RequestIds = { 1 }, Requests = { BatchCommandsCases.ToRequest(scan) } }
                 );
                 await stream.ResponseHeadersAsync;
-            }
+            });
 
             Assert.InRange(await ResponseBytesAsync(server), 120_000_000, 192 << 20);
             Assert.NotNull(await client.Raw.GetAsync(_keys[0].Memory));
@@ -90,11 +90,9 @@ public sealed class MemoryTests(ITestOutputHelper print)
         );
         using (var channel = ServerCluster.ChannelTo(server.StoreOf(0)))
         {
-            for (var i = 0; i < Readers; i++)
-                await channel
-                    .CreateCallInvoker()
-                    .AsyncServerStreamingCall(method, null, default, scan)
-                    .ResponseHeadersAsync;
+            await ForAllReadersAsync(() =>
+                channel.CreateCallInvoker().AsyncServerStreamingCall(method, null, default, scan).ResponseHeadersAsync
+            );
             Assert.InRange(await ResponseBytesAsync(server), 120_000_000, 192 << 20);
         }
 
@@ -164,6 +162,10 @@ public sealed class MemoryTests(ITestOutputHelper print)
         }
     }
 
+    /// <summary>Makes the calls concurrently, because each waits for memory before it is refused.</summary>
+    private static Task ForAllReadersAsync(Func<Task> call) =>
+        Task.WhenAll(Enumerable.Range(0, Readers).Select(_ => call()));
+
     private static async Task<long> ResponseBytesAsync(ServerCluster server) =>
         long.Parse(
             (await server.GetAsync("/metrics"))
@@ -182,7 +184,8 @@ public sealed class MemoryTests(ITestOutputHelper print)
     private ServerCluster ServerWith(string variable, string value) =>
         new(1, print)
         {
-            Settings = "--api v1",
+            // A split for load would invalidate the context of the requests.
+            Settings = "--api v1 --set tikv.region.split-bytes=2047MiB --set tikv.region.split-scan-time=1h",
             HasManagement = true,
             Environment = _ => new Dictionary<string, string> { [variable] = value },
         };
