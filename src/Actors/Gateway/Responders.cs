@@ -55,7 +55,8 @@ internal abstract class MemoryReservingResponder(ResponseMemory memory) : IRespo
             return false;
         lock (this)
         {
-            // A leader that steps down answers commands that a reader still evaluates. Nobody would release the memory.
+            // A leader that steps down fails its commands, even those that a reader is still evaluating. Memory that
+            // the reader reserved after that response would leak.
             if (_isAnswered)
                 return false;
             Reservation ??= memory.Account.Open(Keyspace, CanWait);

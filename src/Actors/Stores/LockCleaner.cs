@@ -218,7 +218,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
         using var reader = new MvccReader(snapshot);
         // Each transaction gets at most half of the list, so a large live one leaves room for the locks of dead ones.
         var counts = new Dictionary<ulong, int>(SeededHashComparer.Instance);
-        // In a fixed order, the live transactions of one tenant could always fill it.
+        // Shuffle the regions, so that one tenant's locks can't fill the list in every run.
         foreach (var region in _keys.HasTransactions ? regions.Shuffle() : [])
         {
             foreach (var (key, found) in reader.ReadLocks(region.StartKey, region.EndKey))

@@ -112,8 +112,8 @@ internal sealed class PagedRowReader(
     }
 
     /// <summary>
-    /// Most transactions let a reader pass, or end soon. A backup aborts the others before its call times out:
-    /// otherwise one lock in one keyspace would prevent all backups of the cluster.
+    /// Resolves the locks of a page. A backup that has waited for half of its timeout aborts their transactions.
+    /// Otherwise a long-lived lock in one keyspace would make every backup of the cluster fail.
     /// </summary>
     private Task ResolveAsync(Call call, ExportRowsResponse page) =>
         followers is not null && _blocked.IsRunning && _blocked.Elapsed > cluster.Timeout / 2

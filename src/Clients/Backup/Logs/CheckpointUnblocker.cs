@@ -10,9 +10,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Backup.Logs;
 
 /// <summary>
-/// Keeps one tenant's locks from stalling the log of the whole cluster, and with it everybody's GC. While the
-/// checkpoint lags, it searches the keyspaces for prewritten locks, and aborts the transactions that two searches in a
-/// row find.
+/// Aborts transactions that stall a cluster-wide log backup, which in turn blocks GC in all keyspaces. While the
+/// checkpoint lags, it searches the keyspaces for prewritten locks. A transaction found twice in a row is aborted.
 /// </summary>
 /// <param name="interval">The time between two searches, and the lag at which they begin.</param>
 internal sealed class CheckpointUnblocker(BulkClient cluster, TimeSpan interval)
