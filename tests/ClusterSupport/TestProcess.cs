@@ -69,8 +69,15 @@ public class TestProcess : IAsyncDisposable
 
     public async Task<int> ExitAsync()
     {
-        await _process.WaitForExitAsync().WaitAsync(Timeout);
-        return _process.ExitCode;
+        try
+        {
+            await _process.WaitForExitAsync().WaitAsync(Timeout);
+            return _process.ExitCode;
+        }
+        catch (TimeoutException e)
+        {
+            throw new TimeoutException($"The process has not exited. Its output:\n{Output}", e);
+        }
     }
 
     public virtual async ValueTask DisposeAsync()

@@ -19,6 +19,9 @@ internal sealed class PdMemberRemoval(MetaClient group)
     {
         if (!_request.IsCompleted || now < _notBefore)
             return;
+        // PD still counts a member that is leaving, and might remove one too many.
+        if (group.MemberList.Table.Members.Any(member => member.IsLeaving))
+            return;
         _notBefore = now + _pause;
         _request = MembersProxy.AskAsync(group, new MetaMembersRequest { Remove = new() { Id = memberId } });
     }

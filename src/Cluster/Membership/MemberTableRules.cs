@@ -52,7 +52,7 @@ internal static class MemberTableRules
     public static IReadOnlyList<MetaMember> Present(MetaMemberTable table) =>
         [
             .. table
-                .Members.Where(m => !m.Removed && IsKnown(m))
+                .Members.Where(m => (!m.Removed || m.IsLeaving) && IsKnown(m))
                 .Select(m => new MetaMember { Id = m.Id, Address = m.Address }),
         ];
 
@@ -144,7 +144,7 @@ internal static class MemberTableRules
                 return Refused($"without member {id}, {NoQuorumError(left, view)}", table);
         }
 
-        return With(table, new Entry(member) { Removed = true });
+        return With(table, new Entry(member) { Removed = true, IsLeaving = true });
     }
 
     private static MemberChangeResult Replace(
@@ -286,11 +286,16 @@ internal static class MemberTableRules
         $"its votes are lost, too, so it must not return as member {id}. Restart the node, and it asks for a new id. "
         + "If the cluster has never served, restart all its nodes with empty directories";
 
+    /// <summary>Returns the table in which a removed member has left the configuration.</summary>
+    public static MetaMemberTable Left(MetaMemberTable table, Entry member) =>
+        With(table, new Entry(member) { IsLeaving = false }).Table;
+
     /// <summary>Returns the table in which the new member has taken the old one's place.</summary>
-    public static MetaMemberTable Replaced(MetaMemberTable table, ulong oldId, ulong newId)
+    public static MetaMemberTable Replaced(MetaMemberTable table, ulong oldId, ulong newId, bool oldIsVoter)
     {
         var next = table.Clone();
         Find(next, oldId)!.Removed = true;
+        Find(next, oldId)!.IsLeaving = oldIsVoter;
         Find(next, newId)!.Replaces = 0;
         return next;
     }
@@ -303,7 +308,15 @@ internal static class MemberTableRules
         var kept = Find(table, survivor.Id) ?? new Entry { Id = survivor.Id, First = true };
         var removed = new MetaMemberTable
         {
-            Members = { table.Members.Select(m => new Entry(m) { Removed = true, Replaces = 0 }) },
+            Members =
+            {
+                table.Members.Select(m => new Entry(m)
+                {
+                    Removed = true,
+                    IsLeaving = false,
+                    Replaces = 0,
+                }),
+            },
         };
         return With(
             removed,
@@ -311,6 +324,7 @@ internal static class MemberTableRules
             {
                 Address = survivor.Address,
                 Removed = false,
+                IsLeaving = false,
                 Replaces = 0,
             }
         ).Table;

@@ -74,7 +74,7 @@ internal static class MetaConfChangePlanner
             return null;
         var members = table.Members;
         return First(members.Where(m => !m.Removed), m => Bring(m, table, view))
-            ?? First(members.Where(m => m.Removed), m => PlanRemoval(m, view));
+            ?? First(members.Where(m => m.Removed), m => PlanRemoval(m, table, view));
     }
 
     /// <summary>
@@ -106,7 +106,9 @@ internal static class MetaConfChangePlanner
             PeerRole.Learner when IsBeingReplaced(member, table, view) || !HasCaughtUp(member.Id, view) => null,
             PeerRole.Learner when replaces && view.IsVoter(old!.Id) => Exchange(old.Id, member.Id, view),
             PeerRole.Learner when !IsStandingBy(member, table, view) => Changes((ConfChangeType.AddNode, member.Id)),
-            _ when replaces => new MetaConfChangeStep.Record(MemberTableRules.Replaced(table, old!.Id, member.Id)),
+            _ when replaces => new MetaConfChangeStep.Record(
+                MemberTableRules.Replaced(table, old!.Id, member.Id, view.IsVoter(old.Id))
+            ),
             _ => null,
         };
     }
@@ -138,10 +140,10 @@ internal static class MetaConfChangePlanner
         return others.Count == 0 ? Changes((ConfChangeType.AddNode, newId)) : TransferTo(others, view);
     }
 
-    private static MetaConfChangeStep? PlanRemoval(Entry member, MetaLeaderView view)
+    private static MetaConfChangeStep? PlanRemoval(Entry member, MetaMemberTable table, MetaLeaderView view)
     {
         if (view.RoleOf(member.Id) is not { } role)
-            return null;
+            return member.IsLeaving ? new MetaConfChangeStep.Record(MemberTableRules.Left(table, member)) : null;
         if (role == PeerRole.Learner)
             return Changes((ConfChangeType.RemoveNode, member.Id));
         var others = view.Voters.Where(v => v != member.Id).ToList();

@@ -124,7 +124,7 @@ public sealed class MemberTableRulesTests
             StringComparison.Ordinal
         );
         Assert.Contains("needs a new id", Refused(MemberActions.Replace(3, 3, "host-5:1")), StringComparison.Ordinal);
-        _table = MemberTableRules.Replaced(_table, 3, 4);
+        _table = MemberTableRules.Replaced(_table, 3, 4, oldIsVoter: false);
         once = _table;
         Accepted(MemberActions.Replace(3, 4, "host-4:1"));
         Accepted(MemberActions.Remove(3));

@@ -159,7 +159,7 @@ public sealed class MetaConfChangePlannerTests
         group.Come(4);
         Assert.Equal("AddLearnerNode 4", group.Step());
         group.Ask(MemberActions.Remove(4));
-        Assert.Equal("RemoveNode 4", group.Step());
+        Assert.Equal(("RemoveNode 4", "record"), (group.Step(), group.Step()));
         Assert.Null(group.Next());
         Assert.Equal([1, 2, 3], group.Voters);
     }
@@ -290,11 +290,14 @@ public sealed class MetaConfChangePlannerTests
 
         var wanted = group.Table.Members.Where(m => !m.Removed).Select(m => m.Id);
         Assert.Equal(wanted, group.Region.Peers.Select(p => p.Id).Order());
+        Assert.Equal(wanted, MemberTableRules.Present(group.Table).Select(m => m.Id));
         Assert.All(group.Region.Peers, p => Assert.Equal(PeerRole.Voter, p.Role));
 
         void Check()
         {
             Assert.NotEmpty(group.Voters);
+            // PD lets the node of a removed store stop as soon as its member is not present.
+            Assert.Empty(group.Voters.Except(MemberTableRules.Present(group.Table).Select(m => m.Id)));
             foreach (var peer in group.Region.Peers)
             {
                 Assert.True(

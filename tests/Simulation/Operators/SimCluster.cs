@@ -104,7 +104,7 @@ internal sealed class SimCluster
         _pd.TakePushes();
         if (Data?.LeaderNode is { } reporter && reporter.Reaches(leader))
             Report(Data, reporter);
-        if (_pd.FindMemberToRetire() is { } retired)
+        if (_pd.FindMemberToRetire() is { } retired && !MemberList.Table.Members.Any(m => m.IsLeaving))
             AskGroup(new MetaMembersRequest { Remove = new() { Id = retired } });
         ChangeMembers();
     }
