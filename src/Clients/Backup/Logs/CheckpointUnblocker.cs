@@ -26,7 +26,7 @@ internal sealed class CheckpointUnblocker(BulkClient cluster, TimeSpan interval)
         KeyspaceKeys.Transactional.End
     );
 
-    /// <summary>The transactions of the last search.</summary>
+    /// <summary>The transactions of the last search and, if that failed, of the one before it.</summary>
     private ConcurrentDictionary<(KeyspaceId? Keyspace, ulong StartTs), byte> _found = [];
 
     /// <summary>Runs until it is cancelled.</summary>
@@ -49,11 +49,20 @@ internal sealed class CheckpointUnblocker(BulkClient cluster, TimeSpan interval)
         }
     }
 
-    private Task SearchAsync(ulong maxStartTs, CancellationToken cancellation)
+    private async Task SearchAsync(ulong maxStartTs, CancellationToken cancellation)
     {
         var before = _found;
         _found = [];
-        return cluster.ScanLocksAsync(_keyspaces, maxStartTs, AbortKnownAsync, cancellation);
+        try
+        {
+            await cluster.ScanLocksAsync(_keyspaces, maxStartTs, AbortKnownAsync, cancellation);
+        }
+        catch (TikvException)
+        {
+            foreach (var transaction in before.Keys.Take(MaxTransactions - _found.Count))
+                _found.TryAdd(transaction, 0);
+            throw;
+        }
 
         Task AbortKnownAsync(IReadOnlyList<LockInfo> locks, CancellationToken token)
         {
