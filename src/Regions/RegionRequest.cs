@@ -82,6 +82,9 @@ internal abstract class RegionRequest(Context context, TimeSpan deadline)
 /// <summary>A read. It is answered from a snapshot of the data engine that is known to be linearizable.</summary>
 internal abstract class ReadRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
+    /// <summary>A request for more keys counts as a scan, so that it doesn't delay the readers of gets.</summary>
+    protected const int ManyKeys = 256;
+
     /// <summary>
     /// True if the request reads many rows. Scans run on readers of their own, so that a get never waits behind one.
     /// </summary>

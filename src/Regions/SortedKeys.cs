@@ -15,17 +15,7 @@ internal readonly struct SortedKeys(IReadOnlyList<ByteString> keys)
 
     private ByteString? FirstFrom(ByteString start)
     {
-        var low = 0;
-        var high = keys.Count;
-        while (low < high)
-        {
-            var middle = (low + high) / 2;
-            if (KeyRanges.Compare(keys[middle], start) < 0)
-                low = middle + 1;
-            else
-                high = middle;
-        }
-
-        return low < keys.Count ? keys[low] : null;
+        var index = KeyRanges.LowerBound(keys, start.Span);
+        return index < keys.Count ? keys[index] : null;
     }
 }

@@ -296,11 +296,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
             var rows = await ScanAsync(call, scan, scan.Clone, maxResponseBytes);
             result.Kvs.AddRange(rows.Rows);
             if (!rows.ResumeKey.IsEmpty)
-            {
-                const string Reason =
-                    "the rows do not fit one response: scan fewer ranges or rows, or raise max_response_bytes";
-                return new RawBatchScanResponse { Kvs = { new KvPair { Error = new KeyError { Abort = Reason } } } };
-            }
+                return new RawBatchScanResponse { RegionError = RegionErrors.BatchScanTooLarge(maxResponseBytes) };
         }
 
         return result;

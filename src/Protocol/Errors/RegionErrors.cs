@@ -147,6 +147,10 @@ internal static class RegionErrors
             RaftEntryTooLarge = new() { IsResponse = true },
         };
 
+    /// <summary>A batch scan's response has no field for the key at which the scan should continue.</summary>
+    public static Error BatchScanTooLarge(int maxBytes) =>
+        ResponseTooLarge($"the rows exceed {maxBytes} bytes: scan fewer ranges or rows, or raise max_response_bytes");
+
     public static Error ReadIndexNotReady(ulong regionId, string reason) =>
         new()
         {

@@ -8,6 +8,23 @@ internal static class KeyRanges
 {
     public static int Compare(ByteString left, ByteString right) => left.Span.SequenceCompareTo(right.Span);
 
+    /// <summary>Returns the index of the first key that is not below a key; their count if there is none.</summary>
+    public static int LowerBound(IReadOnlyList<ByteString> sortedKeys, ReadOnlySpan<byte> key)
+    {
+        var low = 0;
+        var high = sortedKeys.Count;
+        while (low < high)
+        {
+            var middle = (low + high) / 2;
+            if (sortedKeys[middle].Span.SequenceCompareTo(key) < 0)
+                low = middle + 1;
+            else
+                high = middle;
+        }
+
+        return low;
+    }
+
     /// <summary>Returns the smallest key after a key, which is the exclusive end of its range.</summary>
     public static ByteString After(ByteString key) => UnsafeByteOperations.UnsafeWrap((byte[])[.. key.Span, 0]);
 

@@ -191,6 +191,7 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         {
             var start = KeyRanges.MaxStart(range.StartKey, subscription.Start);
             var end = KeyRanges.MinEnd(range.EndKey, subscription.End);
+            // Every visit counts as an offer, because the loop costs as much for a subscription outside the range.
             if (
                 Offer(subscription, batch)
                 && subscription.TakesRanges

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Storage.Mvcc;
 
@@ -10,25 +11,9 @@ internal sealed class KnownLocks(IReadOnlyList<ByteString> keys, IReadOnlyList<L
     /// <returns>False if it is unknown whether the key has a lock.</returns>
     internal bool TryFind(ReadOnlySpan<byte> key, out LockRecord? found)
     {
-        var from = 0;
-        var to = keys.Count - 1;
-        while (from <= to)
-        {
-            var middle = (from + to) / 2;
-            var order = keys[middle].Span.SequenceCompareTo(key);
-            if (order == 0)
-            {
-                found = locks[middle];
-                return true;
-            }
-
-            if (order < 0)
-                from = middle + 1;
-            else
-                to = middle - 1;
-        }
-
-        found = null;
-        return false;
+        var index = KeyRanges.LowerBound(keys, key);
+        var isKnown = index < keys.Count && keys[index].Span.SequenceEqual(key);
+        found = isKnown ? locks[index] : null;
+        return isKnown;
     }
 }

@@ -111,11 +111,6 @@ internal sealed class RawGetTtl(RawGetKeyTTLRequest request, TimeSpan deadline, 
 internal sealed class RawBatchGet(RawBatchGetRequest request, TimeSpan deadline, RequestScope scope)
     : RawRead(request, deadline, scope)
 {
-    /// <summary>
-    /// Requests with more keys than this count as scans, so that they do not delay the readers that answer gets.
-    /// </summary>
-    private const int ManyKeys = 256;
-
     private readonly ByteString[] _keys = [.. request.Keys.Select(k => RegionKeys.FromRawRequestKey(scope.Mode, k))];
 
     public override bool IsScan => _keys.Length > ManyKeys;
@@ -231,14 +226,8 @@ internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadlin
             scan.Run((int)request.EachLimit, response.Kvs, ref left, Scope);
             if (scan.IsCutShort)
             {
-                // This response has no field for the key at which the scan should continue.
-                Scope.Responder.Respond(
-                    Scope.Fail(
-                        request,
-                        $"the rows do not fit into a response of {Scope.MaxResponseBytes} bytes: "
-                            + "scan fewer ranges or rows, or raise max_response_bytes"
-                    )
-                );
+                var error = RegionErrors.BatchScanTooLarge(Scope.MaxResponseBytes);
+                Scope.Respond(new RawBatchScanResponse { RegionError = error });
                 return;
             }
         }

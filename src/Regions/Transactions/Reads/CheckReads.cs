@@ -18,9 +18,6 @@ internal sealed class CheckReads : ClientRead
     /// <summary>The number of keys after which the client has to ask again, so that other scans can run.</summary>
     public const int MaxKeys = 16_384;
 
-    /// <summary>A request with more single keys than this counts as a scan.</summary>
-    private const int ManyKeys = 256;
-
     private readonly CheckReadsRequest _request;
 
     /// <summary>The ranges of the request, as region keys.</summary>

@@ -45,11 +45,6 @@ internal sealed class KvGet(GetRequest request, TimeSpan deadline, RequestScope 
 internal sealed class KvBatchGet(BatchGetRequest request, TimeSpan deadline, RequestScope scope)
     : SnapshotRead(request, request.Version, deadline, scope, request.NeedCommitTs)
 {
-    /// <summary>
-    /// A request for more keys than this counts as a scan, so that it doesn't delay the readers that answer gets.
-    /// </summary>
-    private const int ManyKeys = 256;
-
     private readonly ByteString[] _keys = [.. request.Keys.Select(RegionKeys.FromTxnKey)];
 
     public override bool IsScan => _keys.Length > ManyKeys;
