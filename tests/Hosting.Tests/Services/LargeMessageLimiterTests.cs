@@ -15,6 +15,20 @@ public sealed class LargeMessageLimiterTests
     private readonly VirtualTime _time = new();
 
     [Fact]
+    public void Contended_slot_is_kept_for_twice_the_time_of_its_message()
+    {
+        using var calls = new LargeMessageLimiter(MiB, _time) { IsContended = () => true };
+        Assert.True(calls.TryTakeTurn(MiB, out var turn));
+        _time.RunFor(TimeSpan.FromMilliseconds(100));
+        turn!.Dispose();
+
+        _time.RunFor(TimeSpan.FromMilliseconds(99));
+        Assert.False(calls.TryTakeTurn(MiB, out _));
+        _time.RunFor(TimeSpan.FromMilliseconds(2));
+        Assert.True(calls.TryTakeTurn(MiB, out _));
+    }
+
+    [Fact]
     public async Task Large_messages_wait_in_the_order_of_their_arrival_while_small_ones_pass()
     {
         using var batches = new LargeMessageLimiter(4 * MiB, _time);

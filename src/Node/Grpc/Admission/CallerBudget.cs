@@ -33,6 +33,9 @@ internal sealed class CallerBudget : IDisposable
     /// <summary>Counts decompressed bytes, which cost their sender next to nothing; null for no limit.</summary>
     public required TokenBucket? Decompression { get; init; }
 
+    /// <summary>When a tenant's last request to a region arrived, from <see cref="TimeProvider.GetTimestamp"/>.</summary>
+    public long LastRequestAt { get; set; }
+
     public void Dispose()
     {
         Batches.Dispose();

@@ -30,6 +30,11 @@ internal sealed class LargeMessageLimiter(long limitBytes, TimeProvider time, lo
     );
 
     /// <summary>
+    /// Returns whether others need the node, too. A slot then stays taken for as long again as its message has taken.
+    /// </summary>
+    public Func<bool> IsContended { get; init; } = () => false;
+
+    /// <summary>
     /// Waits until the next message of a stream may be read, in arrival order. Meanwhile HTTP/2's flow control blocks
     /// its sender.
     /// </summary>
@@ -39,7 +44,7 @@ internal sealed class LargeMessageLimiter(long limitBytes, TimeProvider time, lo
         if (length < largeBytes)
             return null;
         var permits = PermitsFor(Math.Min(length, limitBytes));
-        return new Turn(await _limiter.AcquireAsync(permits, cancellation).ConfigureAwait(false), time);
+        return new Turn(await _limiter.AcquireAsync(permits, cancellation).ConfigureAwait(false), time, IsContended);
     }
 
     /// <summary>Returns whether a message may be read immediately.</summary>
@@ -51,7 +56,7 @@ internal sealed class LargeMessageLimiter(long limitBytes, TimeProvider time, lo
             return true;
         var lease = _limiter.AttemptAcquire(PermitsFor(Math.Min(length, limitBytes)));
         if (lease.IsAcquired)
-            turn = new Turn(lease, time);
+            turn = new Turn(lease, time, IsContended);
         return lease.IsAcquired;
     }
 
@@ -62,17 +67,32 @@ internal sealed class LargeMessageLimiter(long limitBytes, TimeProvider time, lo
 
     private sealed class Turn : IDisposable
     {
+        private readonly TimeProvider _time;
+        private readonly Func<bool> _isContended;
+        private readonly long _startedAt;
         private readonly ITimer _timer;
         private RateLimitLease? _lease;
+        private bool _isDisposed;
 
-        public Turn(RateLimitLease lease, TimeProvider time)
+        public Turn(RateLimitLease lease, TimeProvider time, Func<bool> isContended)
         {
             _lease = lease;
+            _time = time;
+            _isContended = isContended;
+            _startedAt = time.GetTimestamp();
             _timer = time.CreateTimer(_ => End(), null, MaxTurn, Timeout.InfiniteTimeSpan);
         }
 
         public void Dispose()
         {
+            if (Interlocked.Exchange(ref _isDisposed, true))
+                return;
+            if (_isContended())
+            {
+                _timer.Change(_time.GetElapsedTime(_startedAt), Timeout.InfiniteTimeSpan);
+                return;
+            }
+
             _timer.Dispose();
             End();
         }

@@ -44,6 +44,9 @@ internal sealed class PortAdmission(
     /// <summary>A request with fewer objects, such as a get or a put, never queues.</summary>
     private const int MinQueuedObjectBytes = 4 << 10;
 
+    /// <summary>How long a tenant counts as active after a request.</summary>
+    private static readonly TimeSpan _activeTime = TimeSpan.FromSeconds(1);
+
     private readonly MemoryQuota _requests = new(receivingBytes);
     private readonly MemoryQuota _buffers = new(receivingBytes);
     private readonly ConcurrentDictionary<string, CallerBudget> _tenants = new();
@@ -98,17 +101,24 @@ internal sealed class PortAdmission(
     {
         var cores = Environment.ProcessorCount;
         var objectBytes = Math.Min(requestBytes / 4, ObjectBytesPerCore * cores);
+        var batchBytes = Math.Min(requestBytes / 2, BatchBytesPerCore * cores);
         var isTrusted = tenant is null;
         return new CallerBudget
         {
             Tenant = tenant,
             Requests = isTrusted ? _requests.CreateShare(1) : ShareOf(_requests),
             Buffers = isTrusted ? null : ShareOf(_buffers),
-            Batches = new LargeMessageLimiter(Math.Min(requestBytes / 2, BatchBytesPerCore * cores), time),
-            Calls = new LargeMessageLimiter(isTrusted ? requestBytes : requestBytes / 2, time),
-            Objects = isTrusted ? null : new LargeMessageLimiter(objectBytes, time, MinQueuedObjectBytes),
+            Batches = new(batchBytes, time) { IsContended = IsContended },
+            Calls = new(isTrusted ? requestBytes : batchBytes, time) { IsContended = IsContended },
+            Objects = isTrusted ? null : new(objectBytes, time, MinQueuedObjectBytes) { IsContended = IsContended },
             Decompression = isTrusted ? null : TokenBucket.PerSecond(),
         };
+
+        bool IsContended() =>
+            !isTrusted
+            && _tenants.Any(other =>
+                other.Key != tenant && time.GetElapsedTime(other.Value.LastRequestAt) < _activeTime
+            );
 
         MemoryQuota ShareOf(MemoryQuota whole) =>
             tenant == IndexedAccessPolicy.WithoutGrants ? whole.CreateShare(ShareWithoutGrants) : whole.CreateShare();

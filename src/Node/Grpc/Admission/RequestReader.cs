@@ -159,6 +159,8 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
     private async ValueTask TakeTurnAsync(int length, bool mayWait, CancellationToken cancellation)
     {
         KeepTurn()?.Dispose();
+        if (account.Budget.Tenant is not null)
+            account.Budget.LastRequestAt = time.GetTimestamp();
         var limiter = mayWait ? account.Budget.Batches : account.Budget.Calls;
         if (limiter.TryTakeTurn(length, out _messageTurn))
             return;
