@@ -5,6 +5,7 @@ using TiKvActors.Benchmarks.Comparison;
 using TiKvActors.Benchmarks.Failover;
 using TiKvActors.Benchmarks.Journals;
 using TiKvActors.Benchmarks.PdSimulation;
+using TiKvActors.Benchmarks.Postgres;
 using TiKvActors.Benchmarks.Remoting;
 using TiKvActors.Benchmarks.Scans;
 using TiKvActors.Benchmarks.Sql;
@@ -21,6 +22,7 @@ internal static class MeasureCommands
         measure.AddGroup(
             "Start a cluster and measure it",
             EtcdCommand.Create(),
+            PostgresCommand.Create(),
             WatchBenchCommand.Create(),
             FailoverCommand.Create(),
             ManyRegionsCommand.Create(),

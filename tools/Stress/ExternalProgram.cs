@@ -8,9 +8,13 @@ namespace TiKvActors.Stress;
 internal static class ExternalProgram
 {
     /// <returns>What the program printed.</returns>
-    public static string Run(string program, params string[] arguments)
+    public static string Run(string program, params string[] arguments) =>
+        Run(new ProcessStartInfo(program, arguments));
+
+    /// <returns>What the program printed.</returns>
+    public static string Run(ProcessStartInfo info)
     {
-        using var process = ChildProcess.Start(new ProcessStartInfo(program, arguments));
+        using var process = ChildProcess.Start(info);
         var errors = new StringBuilder();
         process.ErrorDataReceived += (_, line) => errors.AppendLine(line.Data);
         process.BeginErrorReadLine();
@@ -18,6 +22,8 @@ internal static class ExternalProgram
         process.WaitForExit();
         return process.ExitCode == 0
             ? output
-            : throw new InvalidOperationException($"{program} {string.Join(' ', arguments)}: {errors}{output}");
+            : throw new InvalidOperationException(
+                $"{info.FileName} {string.Join(' ', info.ArgumentList)}: {errors}{output}"
+            );
     }
 }

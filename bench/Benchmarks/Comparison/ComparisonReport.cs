@@ -1,4 +1,3 @@
-using System.Text.Json;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Stress;
 
@@ -53,8 +52,8 @@ internal sealed class ComparisonReport(string etcdVersion, IReadOnlyList<Row> ro
                 json.WriteStartObject();
                 json.WriteString("id", row.Work.Id);
                 json.WriteString("work", row.Work.Title);
-                Write(json, "ours", row.Ours);
-                Write(json, row.Work.IsAgainstEtcd ? "etcd" : "fewKeys", row.Other);
+                row.Ours.Write(json, "ours");
+                row.Other.Write(json, row.Work.IsAgainstEtcd ? "etcd" : "fewKeys");
                 json.WriteNumber("ratio", Math.Round(row.Ratio, 3));
                 json.WriteStartArray("ratios");
                 foreach (var ratio in row.Ratios)
@@ -91,15 +90,6 @@ internal sealed class ComparisonReport(string etcdVersion, IReadOnlyList<Row> ro
         var bottom = RowHeight * bars.Count;
         yield return $"<path d='M{unit:0} -6V{bottom}' stroke='black' stroke-dasharray='3'/>";
         yield return $"<text x='{unit:0}' y='{bottom + 16}' text-anchor='middle'>etcd</text>";
-    }
-
-    private static void Write(Utf8JsonWriter json, string name, Turn turn)
-    {
-        json.WriteStartObject(name);
-        json.WriteNumber("perSecond", Math.Round(turn.PerSecond, 1));
-        json.WriteNumber("p99Ms", Math.Round(turn.P99.TotalMilliseconds, 3));
-        json.WriteNumber("cpuMicroseconds", Math.Round(turn.Cpu.TotalMicroseconds, 1));
-        json.WriteEndObject();
     }
 
     private static string Text(FormattableString text) => FormattableString.Invariant(text);

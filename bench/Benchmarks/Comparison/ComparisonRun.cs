@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using Grpc.Core;
-using TiKvActors.Host.Bench;
 using TiKvActors.Host.Playground;
 using TiKvActors.Host.Terminal;
 
@@ -80,14 +79,7 @@ internal sealed class ComparisonRun(string etcdProgram, int rounds, TimeSpan tur
     )
     {
         var operation = await contender.OperationOfAsync(work.Request, cancellation);
-        var before = CpuOf(contender);
-        var result = await LoadGenerator.RunAsync(work.Load(time), LoadGenerator.Only(operation), null, cancellation);
-        if (result.Errors.Any())
-            throw new CommandException(
-                ExitCode.Failed,
-                $"{work.Title}: operations failed with {result.Errors.First().Key}"
-            );
-        return new Turn(result.PerSecond, result.Latencies.Percentile(0.99), (CpuOf(contender) - before) / result.Done);
+        return await Turn.MeasureAsync(work.Load(time), operation, () => CpuOf(contender), cancellation);
     }
 
     /// <summary>

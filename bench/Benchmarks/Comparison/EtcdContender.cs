@@ -1,7 +1,6 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using System.Net;
-using System.Net.Sockets;
 using Google.Protobuf;
 using Grpc.Net.Client;
 using TiKvActors.Host.Bench;
@@ -28,7 +27,7 @@ internal sealed class EtcdContender : IContender, IWatchable
     /// <exception cref="CommandException">The program cannot be started.</exception>
     public EtcdContender(string program, string directory)
     {
-        var urls = FreeUrls(2 * Members);
+        var urls = FreePorts.Find(2 * Members).ConvertAll(port => $"http://{IPAddress.Loopback}:{port}");
         var cluster = string.Join(',', Enumerable.Range(0, Members).Select(i => $"m{i}={urls[Members + i]}"));
         for (var i = 0; i < Members; i++)
         {
@@ -199,14 +198,5 @@ internal sealed class EtcdContender : IContender, IWatchable
                 $"'{program}' cannot be started: install etcd (Debian: etcd-server), or name it with --etcd"
             );
         }
-    }
-
-    private static List<string> FreeUrls(int count)
-    {
-        var probes = Enumerable.Range(0, count).Select(_ => new TcpListener(IPAddress.Loopback, 0)).ToList();
-        probes.ForEach(p => p.Start());
-        var urls = probes.ConvertAll(p => $"http://{p.LocalEndpoint}");
-        probes.ForEach(p => p.Dispose());
-        return urls;
     }
 }

@@ -1,0 +1,108 @@
+using System.Diagnostics;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using TiKvActors.Client;
+using TiKvActors.Host.Bench;
+using TiKvActors.Host.Playground;
+using TiKvActors.Host.Terminal;
+using TiKvActors.Hosting;
+using TiKvActors.Protocol;
+using TiKvActors.Stress;
+
+namespace TiKvActors.Benchmarks.Postgres;
+
+/// <summary>
+/// Nodes of this build in a temporary directory. Disposal stops them and deletes their data, also after a failed start.
+/// </summary>
+internal sealed class OwnServers : IAsyncDisposable
+{
+    private const int Stores = 3;
+    private const int Regions = 100;
+
+    /// <summary>The load must not change the number of regions.</summary>
+    private static readonly string[] _settings =
+    [
+        "tikv.region.split-qps=100000000",
+        "tikv.region.split-bytes=1GiB",
+        "tikv.region.split-scan-time=1h",
+        "tikv.region.split-size=1GiB",
+        "tikv.region.split-keys=100000000",
+    ];
+
+    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("tkv-postgres-");
+    private IHost? _application;
+    private ProcessCluster? _cluster;
+    private TikvClient? _client;
+
+    /// <summary>Starts a node in this process, as an application does.</summary>
+    public async Task<ITikvClient> StartEmbeddedAsync(CancellationToken cancellation)
+    {
+        _application = new HostBuilder().ConfigureServices(services => services.AddTikvNode(Configure)).Build();
+        await _application.StartAsync(cancellation);
+        var service = _application.Services.GetRequiredService<TikvService>();
+        await service.ReadyAsync(cancellation);
+        return service.Client;
+
+        void Configure(TikvNodeOptions node)
+        {
+            node.DataDirectory = _directory.FullName;
+            node.ClientPortOffset = ProcessCluster.FreePortOffset(stores: 1);
+            node.Port = PlaygroundAddress.PortOf(store: 1, node.ClientPortOffset);
+            node.Settings = string.Join('\n', _settings);
+        }
+    }
+
+    /// <summary>Starts three server processes, and divides the keys of the accounts among their regions.</summary>
+    public async Task<ITikvClient> StartClusterAsync(CancellationToken cancellation)
+    {
+        var options = ProcessCluster.Options(_directory.FullName, Stores) with { Settings = _settings };
+        _cluster = await ProcessCluster.StartAsync(options, _ => { }, cancellation);
+        _client = await _cluster.ConnectAsync(new TikvClientOptions(), cancellation);
+        var boundaries = Enumerable
+            .Range(1, Regions - 1)
+            .Select(i => (TikvBytes)LoadGenerator.Key(Accounts.Count / Regions * i));
+        await _client.Admin.Regions.SplitAsync([.. boundaries], KeyKind.Transactional, cancellation);
+        return _client;
+    }
+
+    /// <summary>Waits until each store of a cluster leads at least a quarter of the regions.</summary>
+    public async Task WaitForBalanceAsync(CancellationToken cancellation)
+    {
+        if (_client is null)
+            return;
+        var watch = Stopwatch.StartNew();
+        while (watch.Elapsed < TimeSpan.FromMinutes(2))
+        {
+            var regions = await _client.Admin.Regions.ListAsync(cancellation);
+            var leaders = regions.Where(r => r.Leader is not null).CountBy(r => r.Leader!.StoreId);
+            if (leaders.Count(store => store.Value >= Regions / 4) == Stores)
+                return;
+            await Task.Delay(TimeSpan.FromMilliseconds(200), cancellation);
+        }
+
+        throw new CommandException(ExitCode.Failed, "PD did not balance the leaders within two minutes");
+    }
+
+    /// <summary>Returns the CPU time that the servers and this process have used.</summary>
+    public TimeSpan ReadCpu() =>
+        Environment.CpuUsage.TotalTime + (_cluster?.ReadUsage().CpuSince(new ProcessUsage([])) ?? TimeSpan.Zero);
+
+    public async ValueTask DisposeAsync()
+    {
+        if (_client is not null)
+            await _client.DisposeAsync();
+        if (_cluster is not null)
+        {
+            await _cluster.KillAsync();
+            await _cluster.DisposeAsync();
+        }
+
+        if (_application is not null)
+        {
+            await _application.StopAsync();
+            _application.Dispose();
+        }
+
+        _directory.Delete(recursive: true);
+    }
+}

@@ -1,0 +1,106 @@
+using System.Data;
+using Npgsql;
+
+namespace TiKvActors.Benchmarks.Postgres;
+
+/// <summary>The operations through Npgsql. Each takes a connection from the pool.</summary>
+internal sealed class PostgresDatabase(NpgsqlDataSource pool) : IDatabase
+{
+    private const string Select = "SELECT v FROM accounts WHERE k = $1";
+    private const string Update = "UPDATE accounts SET v = $2 WHERE k = $1";
+    private const string Upsert = "INSERT INTO accounts VALUES ($1, $2) ON CONFLICT (k) DO UPDATE SET v = $2";
+    private static readonly string _scan =
+        $"SELECT k, v FROM accounts WHERE k >= $1 ORDER BY k LIMIT {Workload.ScanLength}";
+
+    public async Task LoadAsync(CancellationToken cancellation)
+    {
+        await ExecuteAsync("CREATE TABLE accounts (k bytea PRIMARY KEY, v bytea NOT NULL)", [], cancellation);
+        await using var connection = await pool.OpenConnectionAsync(cancellation);
+        await using (
+            var copy = await connection.BeginBinaryImportAsync("COPY accounts FROM STDIN (FORMAT binary)", cancellation)
+        )
+        {
+            foreach (var (key, value) in Accounts.Generate())
+                await copy.WriteRowAsync(cancellation, key, value);
+            await copy.CompleteAsync(cancellation);
+        }
+
+        await ExecuteAsync("VACUUM ANALYZE accounts", [], cancellation);
+    }
+
+    public Task<byte[]?> ReadAsync(byte[] key, CancellationToken cancellation) =>
+        ExecuteAsync(Select, [key], cancellation);
+
+    public async Task<int> ScanAsync(byte[] start, CancellationToken cancellation)
+    {
+        await using var command = pool.CreateCommand(_scan);
+        command.Parameters.Add(Parameter(start));
+        await using var reader = await command.ExecuteReaderAsync(cancellation);
+        var rows = 0;
+        while (await reader.ReadAsync(cancellation))
+        {
+            _ = reader.GetValue(0);
+            _ = reader.GetValue(1);
+            rows++;
+        }
+
+        return rows;
+    }
+
+    public Task WriteAsync(byte[] key, byte[] value, CancellationToken cancellation) =>
+        ExecuteAsync(Upsert, [key, value], cancellation);
+
+    public async Task TransferAsync(byte[] from, byte[] to, bool locks, CancellationToken cancellation)
+    {
+        while (true)
+        {
+            try
+            {
+                await TransferOnceAsync(from, to, locks, cancellation);
+                return;
+            }
+            catch (PostgresException e)
+                when (e.SqlState is PostgresErrorCodes.SerializationFailure or PostgresErrorCodes.DeadlockDetected)
+            {
+                // The transaction lost a conflict. It starts again, as in ITransactionClient.RunAsync.
+            }
+        }
+    }
+
+    /// <summary>Takes four round trips: Npgsql sends BEGIN with the first read, and both updates together.</summary>
+    private async Task TransferOnceAsync(byte[] from, byte[] to, bool locks, CancellationToken cancellation)
+    {
+        // Under REPEATABLE READ, FOR UPDATE would fail after each wait, instead of returning the latest value.
+        var isolation = locks ? IsolationLevel.ReadCommitted : IsolationLevel.RepeatableRead;
+        await using var connection = await pool.OpenConnectionAsync(cancellation);
+        await using var transaction = await connection.BeginTransactionAsync(isolation, cancellation);
+        var source = await GetAsync(from);
+        var target = await GetAsync(to);
+        await using var updates = new NpgsqlBatch(connection);
+        updates.BatchCommands.Add(UpdateOf(from, Accounts.Add(source, -1)));
+        updates.BatchCommands.Add(UpdateOf(to, Accounts.Add(target, 1)));
+        await updates.ExecuteNonQueryAsync(cancellation);
+        await transaction.CommitAsync(cancellation);
+
+        async Task<byte[]?> GetAsync(byte[] key)
+        {
+            await using var command = new NpgsqlCommand(locks ? Select + " FOR UPDATE" : Select, connection);
+            command.Parameters.Add(Parameter(key));
+            return (byte[]?)await command.ExecuteScalarAsync(cancellation);
+        }
+    }
+
+    /// <summary>Runs a statement in a transaction of its own, and returns its first value, if any.</summary>
+    private async Task<byte[]?> ExecuteAsync(string sql, byte[][] arguments, CancellationToken cancellation)
+    {
+        await using var command = pool.CreateCommand(sql);
+        foreach (var argument in arguments)
+            command.Parameters.Add(Parameter(argument));
+        return (byte[]?)await command.ExecuteScalarAsync(cancellation);
+    }
+
+    private static NpgsqlBatchCommand UpdateOf(byte[] key, byte[] value) =>
+        new(Update) { Parameters = { Parameter(key), Parameter(value) } };
+
+    private static NpgsqlParameter<byte[]> Parameter(byte[] value) => new() { TypedValue = value };
+}

@@ -1,0 +1,67 @@
+using System.Text.Json;
+using TiKvActors.Benchmarks.Comparison;
+
+namespace TiKvActors.Benchmarks.Postgres;
+
+/// <summary>The turns of one workload with one number of callers.</summary>
+internal sealed record PostgresRow(string Shape, Workload Workload, int Callers)
+{
+    public const string MarkdownHeader =
+        "| shape | workload | callers | TiKvActors | PostgreSQL | ratio | range of the ratio "
+        + "| our CPU time per operation |\n| --- | --- | ---: | ---: | ---: | ---: | ---: | ---: |";
+
+    public List<Turn> Ours { get; } = [];
+
+    /// <summary>Empty if only this build is measured.</summary>
+    public List<Turn> Postgres { get; } = [];
+
+    /// <inheritdoc cref="Row.Ratios"/>
+    private IEnumerable<double> Ratios => Ours.Zip(Postgres, (ours, postgres) => ours.PerSecond / postgres.PerSecond);
+
+    public string ToMarkdown()
+    {
+        var ours = Turn.MedianOf(Ours);
+        FormattableString[] cells =
+        [
+            $"{Shape}",
+            $"{Workload.Title}",
+            $"{Callers}",
+            $"{ours.PerSecond:N0} /s",
+            .. ComparisonCells(),
+            $"{ours.Cpu.TotalMicroseconds:N0} µs",
+        ];
+        return $"| {string.Join(" | ", cells.Select(FormattableString.Invariant))} |";
+    }
+
+    public void Write(Utf8JsonWriter json)
+    {
+        json.WriteStartObject();
+        json.WriteString("shape", Shape);
+        json.WriteString("id", Workload.Id);
+        json.WriteNumber("callers", Callers);
+        Turn.MedianOf(Ours).Write(json, "ours");
+        if (Postgres.Count > 0)
+        {
+            Turn.MedianOf(Postgres).Write(json, "postgres");
+            json.WriteNumber("ratio", Math.Round(Median.Of(Ratios), 3));
+            json.WriteStartArray("ratios");
+            foreach (var ratio in Ratios)
+                json.WriteNumberValue(Math.Round(ratio, 3));
+            json.WriteEndArray();
+        }
+
+        json.WriteEndObject();
+    }
+
+    private FormattableString[] ComparisonCells()
+    {
+        if (Postgres.Count == 0)
+            return [$"-", $"-", $"-"];
+        return
+        [
+            $"{Turn.MedianOf(Postgres).PerSecond:N0} /s",
+            $"{Median.Of(Ratios):0.00}",
+            $"{Ratios.Min():0.00} to {Ratios.Max():0.00}",
+        ];
+    }
+}
