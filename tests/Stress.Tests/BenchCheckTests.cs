@@ -80,6 +80,26 @@ public class BenchCheckTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Transaction_benchmark_measures_an_embedded_node()
+    {
+        var (exitCode, output, error) = await RunAsync(
+            "measure postgres hot --shape embedded --no-postgres --rounds 1 --seconds 1 --warmup 1 --json".Split(' ')
+        );
+        Assert.True(exitCode == 0, error + output);
+        var rows = JsonDocument.Parse(output).RootElement.GetProperty("rows").EnumerateArray();
+        Assert.Equal([1, 32], rows.Select(row => row.GetProperty("callers").GetInt32()));
+    }
+
+    [Fact]
+    public async Task Missing_PostgreSQL_is_reported_with_exit_status_2()
+    {
+        var (exitCode, output, error) = await RunAsync("measure", "postgres", "--postgres", "no-such-directory");
+        Assert.Equal((2, ""), (exitCode, output));
+        Assert.Contains("install PostgreSQL", error, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Recorded_stale_read_is_reported_with_exit_status_1()
     {
         using var directory = new TemporaryDirectory();

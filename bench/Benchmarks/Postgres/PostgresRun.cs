@@ -67,9 +67,13 @@ internal sealed class PostgresRun
                     row.Postgres.Add(await TakeTurnAsync(postgres, row, duration, () => TimeSpan.Zero, cancellation));
             }
         }
+        catch (Exception e) when (e is NpgsqlException or CommandException && cancellation.IsCancellationRequested)
+        {
+            // Ctrl-C also reaches the child processes, which then fail.
+            throw new OperationCanceledException(cancellation);
+        }
         catch (NpgsqlException e)
         {
-            cancellation.ThrowIfCancellationRequested();
             throw new CommandException(ExitCode.Failed, $"a request to PostgreSQL failed: {e.Message}");
         }
     }
