@@ -22,15 +22,15 @@ internal sealed class ActorClient : ITransport
     private static readonly ConcurrentDictionary<string, ActorSystem> _nodes = new();
 
     /// <param name="endpoints">The addresses (HOST:PORT) at which the nodes serve the actor protocol.</param>
-    public static Task<TikvClient> ConnectAsync(string endpoints, TikvClientOptions? options = null) =>
+    public static Task<TikvClient> ConnectAsync(
+        string endpoints,
+        TikvClientOptions? options = null,
+        ITransport? transport = null
+    ) =>
         TikvClient.OpenAsync(
             () =>
-                new TikvClient(
-                    (options ?? new TikvClientOptions()) with
-                    {
-                        Endpoints = endpoints,
-                    },
-                    _ => new ActorClient()
+                new TikvClient((options ?? new TikvClientOptions()) with { Endpoints = endpoints }, _ =>
+                    transport ?? new ActorClient()
                 ),
             default
         );
