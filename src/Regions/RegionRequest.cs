@@ -85,6 +85,9 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// <summary>A request for more keys counts as a scan, so that it doesn't delay the readers of gets.</summary>
     protected const int ManyKeys = 256;
 
+    /// <summary>The highest limit of a scan that may run inline. It covers the first page of a client.</summary>
+    protected const int MaxInlineRows = 256;
+
     /// <summary>
     /// True if the request reads many rows. Scans run on readers of their own, so that a get never waits behind one.
     /// </summary>
@@ -96,7 +99,7 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     public virtual bool IsBackground => false;
 
     /// <summary>
-    /// True if the request reads one key, so that the peer may answer it on its own thread if the key is in memory.
+    /// True if the request reads few rows, so that the peer may answer it on its own thread if they are in memory.
     /// After an exception, such a request can be executed again.
     /// </summary>
     public virtual bool CanRunInline => false;

@@ -23,11 +23,17 @@ internal sealed class DeadlineSnapshot(
     private const int StepsBetweenClockReadings = 128;
 
     private int _steps;
+    private long _valueBytes;
+
+    /// <summary>The total size of values at which the reads end, as they do at the deadline.</summary>
+    public long MaxValueBytes { get; init; } = long.MaxValue;
 
     public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> regionKey)
     {
         Step();
-        return snapshot.Get(family, regionKey);
+        var value = snapshot.Get(family, regionKey);
+        Count(value);
+        return value;
     }
 
     public IRangeCursor OpenCursor(
@@ -54,6 +60,12 @@ internal sealed class DeadlineSnapshot(
             throw new ReadDeadlineException();
     }
 
+    private ReadOnlySpan<byte> Count(ReadOnlySpan<byte> value)
+    {
+        _valueBytes += value.Length;
+        return _valueBytes <= MaxValueBytes ? value : throw new ReadDeadlineException();
+    }
+
     private sealed class Cursor(DeadlineSnapshot owner, IRangeCursor cursor) : IRangeCursor
     {
         private bool _hasMoved;
@@ -62,7 +74,7 @@ internal sealed class DeadlineSnapshot(
 
         public ReadOnlySpan<byte> Key => cursor.Key;
 
-        public ReadOnlySpan<byte> Value => cursor.Value;
+        public ReadOnlySpan<byte> Value => owner.Count(cursor.Value);
 
         public void SeekToFirst() => Step().SeekToFirst();
 

@@ -5,8 +5,8 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Serves gets and evaluates write commands inline on their peer's thread if their keys are in memory, which costs less
-/// than waking a reader. The peers of a store share one instance. Thread-safe.
+/// Serves gets and short scans, and evaluates write commands, inline on their peer's thread if their rows are in
+/// memory, which costs less than waking a reader. The peers of a store share one instance. Thread-safe.
 /// </summary>
 /// <param name="memorySnapshot">
 /// Takes a snapshot of the data engine that throws an exception instead of reading from the disk.
@@ -20,32 +20,40 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
         MaxBytes = 256 << 10;
 
     /// <summary>
-    /// The number of calls that leave all gets to the readers after a key was not in memory. Each such miss costs an
-    /// exception.
+    /// The number of calls that leave all gets, or all scans, to the readers after one of them could not be served
+    /// inline. Each such miss costs an exception.
     /// </summary>
     public const int CallsAfterMiss = 64;
 
-    private int _callsToSkip;
+    /// <summary>A call starts scans for this long, and gives up on a scan that takes longer.</summary>
+    public static readonly TimeSpan MaxScanTime = TimeSpan.FromMilliseconds(1);
+
+    private readonly MissBackoff _gets = new();
+    private readonly MissBackoff _scans = new();
 
     /// <returns>The reads that are left for a reader.</returns>
-    public IReadOnlyList<ReadTask> Respond(IReadOnlyList<ReadTask> reads)
+    public IReadOnlyList<ReadTask> Respond(IReadOnlyList<ReadTask> reads) =>
+        Respond(Respond(reads, scans: false), scans: true);
+
+    private IReadOnlyList<ReadTask> Respond(IReadOnlyList<ReadTask> reads, bool scans)
     {
-        if (
-            !reads.Any(task => task.Request.CanRunInline) || (HasMissed && Interlocked.Decrement(ref _callsToSkip) >= 0)
-        )
+        var backoff = scans ? _scans : _gets;
+        if (!reads.Any(IsCandidate) || backoff.SkipsCall())
             return reads;
         var left = new List<ReadTask>();
         var answered = 0;
         var bytes = 0;
+        var began = clock.Now;
         using var snapshot = memorySnapshot();
         foreach (var task in reads)
         {
             if (
-                task.Request.CanRunInline
+                IsCandidate(task)
                 && answered < MaxReads
                 && bytes < MaxBytes
-                && !HasMissed
-                && TryAnswer(task, snapshot)
+                && (!scans || clock.Now - began < MaxScanTime)
+                && !backoff.IsActive
+                && TryAnswer(task, scans ? ForShortScan(snapshot) : ForFewSteps(snapshot), backoff)
             )
             {
                 answered++;
@@ -56,6 +64,8 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
         }
 
         return left;
+
+        bool IsCandidate(ReadTask task) => task.Request.CanRunInline && task.Request.IsScan == scans;
     }
 
     /// <summary>
@@ -105,21 +115,33 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
     /// <summary>A key may have any number of records. A request that passes many of them is left to a reader.</summary>
     private DeadlineSnapshot ForFewSteps(IDataSnapshot snapshot) => new(snapshot, deadline: TimeSpan.MinValue, clock);
 
-    private bool HasMissed => Volatile.Read(ref _callsToSkip) > 0;
+    private DeadlineSnapshot ForShortScan(IDataSnapshot snapshot) =>
+        new(snapshot, clock.Now + MaxScanTime, clock) { MaxValueBytes = MaxBytes };
 
-    private bool TryAnswer(ReadTask task, IDataSnapshot snapshot)
+    private bool TryAnswer(ReadTask task, DeadlineSnapshot snapshot, MissBackoff backoff)
     {
         try
         {
-            ReadExecutor.Execute(task, ForFewSteps(snapshot), clock);
+            ReadExecutor.Execute(task, snapshot, clock);
             return true;
         }
         catch (Exception)
         {
-            // Usually the key was not in memory. A reader retries and reports real errors.
-            Volatile.Write(ref _callsToSkip, CallsAfterMiss);
+            // Usually a row was not in memory. A reader retries and reports real errors.
+            backoff.Start();
             task.Request.Timeline?.Enter(RequestStage.ReaderWait);
             return false;
         }
+    }
+
+    private sealed class MissBackoff
+    {
+        private int _callsToSkip;
+
+        public bool IsActive => Volatile.Read(ref _callsToSkip) > 0;
+
+        public void Start() => Volatile.Write(ref _callsToSkip, CallsAfterMiss);
+
+        public bool SkipsCall() => IsActive && Interlocked.Decrement(ref _callsToSkip) >= 0;
     }
 }

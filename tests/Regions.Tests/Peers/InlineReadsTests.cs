@@ -16,6 +16,7 @@ public sealed class InlineReadsTests : IDisposable
         Large = 3;
 
     private readonly TemporaryDirectory _folder = new();
+    private readonly VirtualTime _time = new();
     private readonly StoreEngines _engines;
     private readonly InlineReads _reads;
 
@@ -26,10 +27,7 @@ public sealed class InlineReadsTests : IDisposable
         _engines = StoreEngines.Open(_folder.Path);
         Put(_engines, Small, 10);
         Put(_engines, Large, InlineReads.MaxBytes);
-        _reads = new InlineReads(
-            () => _engines.Data.NewSnapshot(onlyMemory: true),
-            new MonotonicClock(TimeProvider.System)
-        );
+        _reads = new InlineReads(() => _engines.Data.NewSnapshot(onlyMemory: true), new MonotonicClock(_time));
     }
 
     public void Dispose()
@@ -54,13 +52,33 @@ public sealed class InlineReadsTests : IDisposable
         Assert.Equal(1, Answered(Small));
     }
 
-    /// <summary>
-    /// Passes a get for each key to <see cref="InlineReads"/>, and returns how many it responds. Asserts that it hands
-    /// back every unanswered get, and no answered one.
-    /// </summary>
-    private int Answered(params byte[] keys)
+    [Theory]
+    [InlineData(OnDisk, Small)]
+    [InlineData(Small, Large)]
+    public void Scan_that_needs_the_disk_or_many_bytes_goes_to_a_reader_but_gets_stay_inline(byte first, byte last)
     {
-        var tasks = keys.Select(key => new ReadTask(new Get(key), new Region())).ToList();
+        Assert.Equal(1, Answered([new Scan(Small, Small)]));
+        Assert.Equal(0, Answered([new Scan(first, last)]));
+        Assert.Equal(0, Answered([new Scan(Small, Small)]));
+        Assert.Equal(1, Answered(Small));
+    }
+
+    [Fact]
+    public void Readers_get_the_scans_for_which_no_time_is_left()
+    {
+        var slow = new Scan(Small, Small, () => _time.Pass(InlineReads.MaxScanTime));
+        Assert.Equal(2, Answered([slow, new Scan(Small, Small), new Get(Small)]));
+    }
+
+    private int Answered(params byte[] keys) => Answered(keys.Select(key => new Get(key)));
+
+    /// <summary>
+    /// Passes reads to <see cref="InlineReads"/>, and returns how many it answers. Asserts that it hands
+    /// back every unanswered read, and no answered one.
+    /// </summary>
+    private int Answered(IEnumerable<ReadRequest> reads)
+    {
+        var tasks = reads.Select(read => new ReadTask(read, new Region())).ToList();
         var left = _reads.Respond(tasks);
         Assert.Equal(tasks.Where(task => task.Request.Sent.Rows == 0), left);
         return tasks.Count - left.Count;
@@ -73,7 +91,20 @@ public sealed class InlineReadsTests : IDisposable
         engines.Data.Write(batch);
     }
 
-    private sealed class Get(byte key) : ReadRequest(new Context(), TimeSpan.MaxValue)
+    private sealed class Scan(byte first, byte last, System.Action? onRow = null) : Get(Small)
+    {
+        public override bool IsScan => true;
+
+        public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+        {
+            using var cursor = snapshot.OpenCursor(ColumnFamily.Default, [first], [last, 0]);
+            for (cursor.SeekToFirst(); cursor.Valid && !cursor.Value.IsEmpty; cursor.Next())
+                onRow?.Invoke();
+            base.Execute(snapshot, region, clock);
+        }
+    }
+
+    private class Get(byte key) : ReadRequest(new Context(), TimeSpan.MaxValue)
     {
         private (int, int) _sent;
 

@@ -155,6 +155,8 @@ internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, Request
 
     public override bool IsScan => true;
 
+    public override bool CanRunInline => request.Limit <= MaxInlineRows;
+
     public override ByteString PickKey(Random random) => request.Reverse ? _upper : _lower;
 
     public override Error? CheckKeys(Region region) =>
@@ -162,6 +164,7 @@ internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, Request
 
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
+        Scope.DiscardRows();
         var scan = new RawRowScanner(
             snapshot,
             Mode,

@@ -29,11 +29,11 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
     /// The remaining space for values, after which pairs get an error instead. client-go reads the key of such a pair
     /// with a get, and TiDB can't ask for smaller pages. Other clients don't set <c>request_source</c>.
     /// </summary>
-    private long _valueBytesLeft = request.Context is { RequestSource.Length: > 0, Sender: RequestSender.Client }
-        ? Math.Min(scope.MaxMemoryBytes, scope.MaxResponseBytes) / 2
-        : long.MaxValue;
+    private long _valueBytesLeft;
 
     public override bool IsScan => true;
+
+    public override bool CanRunInline => request.Limit <= MaxInlineRows && !Context.NotFillCache;
 
     public override ByteString PickKey(Random random) => _first;
 
@@ -43,6 +43,10 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
 
     protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
+        Scope.DiscardRows();
+        _valueBytesLeft = Context is { RequestSource.Length: > 0, Sender: RequestSender.Client }
+            ? Math.Min(Scope.MaxMemoryBytes, Scope.MaxResponseBytes) / 2
+            : long.MaxValue;
         var response = new ScanResponse();
         var page = new ScanPage(response.Pairs, Scope.MaxResponseBytes, request.Reverse);
         var isComplete = true;
