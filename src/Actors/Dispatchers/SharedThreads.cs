@@ -17,6 +17,9 @@ namespace TiKvActors.Actors.Dispatchers;
 internal sealed class SharedThreads(Config config, IDispatcherPrerequisites prerequisites)
     : ExecutorServiceConfigurator(config, prerequisites)
 {
+    /// <summary>The most work items that a guest runs before it hands over to a shared thread.</summary>
+    private const int MaxGuestItems = 4;
+
     private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(10);
 
     private static readonly ConditionalWeakTable<ActorSystem, Threads> _systems = [];
@@ -27,6 +30,22 @@ internal sealed class SharedThreads(Config config, IDispatcherPrerequisites prer
             Config.GetBoolean("gathers"),
             _systems.GetValue(Prerequisites.Settings.System, _ => new Threads())
         );
+
+    /// <summary>
+    /// Sends a request to an actor. If all shared threads sleep, a calling thread of the pool stands in for one, for a
+    /// few work items. A request that waits for nothing is then answered without a thread switch.
+    /// </summary>
+    /// <param name="response">Completed by the response. Its continuations must be asynchronous.</param>
+    public static void SendAsGuest(ActorSystem system, Action send, Task response)
+    {
+        var isPlainThread =
+            Thread.CurrentThread.IsThreadPoolThread
+            && SynchronizationContext.Current is null
+            && TaskScheduler.Current == TaskScheduler.Default
+            && RuntimeHelpers.TryEnsureSufficientExecutionStack();
+        if (!isPlainThread || !_systems.TryGetValue(system, out var threads) || !threads.TryRunGuest(send, response))
+            send();
+    }
 
     private sealed class Executor(string id, bool gathers, Threads threads) : ExecutorService(id)
     {
@@ -66,6 +85,9 @@ internal sealed class SharedThreads(Config config, IDispatcherPrerequisites prer
 
         private int _sleeping;
 
+        /// <summary>The execution context of a new thread; null until one has started.</summary>
+        private volatile ExecutionContext? _emptyContext;
+
         public void Execute(IRunnable run, bool gathers)
         {
             bool wakes;
@@ -77,6 +99,65 @@ internal sealed class SharedThreads(Config config, IDispatcherPrerequisites prer
                 wakes = TryRemoveSleeper();
             }
 
+            WakeOrStart(wakes);
+        }
+
+        /// <returns>False if nothing was sent.</returns>
+        public bool TryRunGuest(Action send, Task response)
+        {
+            if (_emptyContext is not { } context || !TryEnter())
+                return false;
+            try
+            {
+                send();
+                // Actors must not inherit the caller's async-local values, such as its span.
+                for (var i = 0; i < MaxGuestItems && !response.IsCompleted && Take() is { } run; i++)
+                    ExecutionContext.Run(context, static item => ((IRunnable)item!).Run(), run);
+                return true;
+            }
+            finally
+            {
+                Leave();
+            }
+        }
+
+        private bool TryEnter()
+        {
+            lock (_lock)
+            {
+                if (!_work.AdmitGuest(_running, Environment.TickCount64))
+                    return false;
+                _running++;
+                return true;
+            }
+        }
+
+        private IRunnable? Take()
+        {
+            lock (_lock)
+                return _work.Take(Environment.TickCount64);
+        }
+
+        /// <summary>Ends a guest's turn. If work is left, a shared thread takes its place.</summary>
+        private void Leave()
+        {
+            bool wakes;
+            lock (_lock)
+            {
+                if (_work.IsEmpty)
+                {
+                    _running--;
+                    return;
+                }
+
+                wakes = TryRemoveSleeper();
+            }
+
+            WakeOrStart(wakes);
+        }
+
+        private void WakeOrStart(bool wakes)
+        {
             if (wakes)
                 _wakeUps.Release();
             else
@@ -85,6 +166,7 @@ internal sealed class SharedThreads(Config config, IDispatcherPrerequisites prer
 
         private void Serve()
         {
+            _emptyContext = ExecutionContext.Capture();
             do
             {
                 while (Next() is { } run)

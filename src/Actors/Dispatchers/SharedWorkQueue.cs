@@ -24,12 +24,21 @@ internal sealed class SharedWorkQueue(int maxThreads)
     /// </summary>
     private const int BlockedMilliseconds = 1000;
 
+    /// <summary>
+    /// One of this many guests is refused. Its caller has to await the response, so a loop of requests can't keep a
+    /// thread of the pool forever.
+    /// </summary>
+    private const int GuestsPerRefusal = 32;
+
     private readonly Queue<IRunnable> _immediate = new();
     private readonly Queue<IRunnable> _gathering = new();
     private int _overtaking;
+    private int _guests;
 
     /// <summary>When work was last taken, or another thread was asked for.</summary>
     private long _lastProgress;
+
+    public bool IsEmpty => _immediate.Count + _gathering.Count == 0;
 
     /// <param name="gathers">Whether other work may run before this.</param>
     /// <returns>True if another thread should run.</returns>
@@ -41,6 +50,18 @@ internal sealed class SharedWorkQueue(int maxThreads)
         // Long work, such as copying large messages, must share its cores with the gets and heartbeats behind it.
         var isLong = pause >= LongWorkMilliseconds && running < 2 * maxThreads;
         if (!isMuch && !isLong && pause < BlockedMilliseconds)
+            return false;
+        _lastProgress = now;
+        return true;
+    }
+
+    /// <summary>Decides whether a thread that is about to add work runs it itself.</summary>
+    public bool AdmitGuest(int running, long now)
+    {
+        if (running > 0)
+            return false;
+        _guests = (_guests + 1) % GuestsPerRefusal;
+        if (_guests == 0)
             return false;
         _lastProgress = now;
         return true;

@@ -101,6 +101,9 @@ internal sealed class ClientPorts : IAsyncDisposable
     /// <summary>The direct path to the store for clients in this process; null on a node without a store.</summary>
     internal InProcessKvService? LocalStore { get; private set; }
 
+    /// <summary>The direct path to PD, wherever it runs, for clients in this process.</summary>
+    internal ActorBridge? Actors { get; private set; }
+
     /// <param name="system">
     /// Returns the node's actor system, which runs <see cref="Tikv"/>. It may return another one at each call.
     /// </param>
@@ -177,6 +180,7 @@ internal sealed class ClientPorts : IAsyncDisposable
     private async Task OpenPortsAsync()
     {
         var actors = new ActorBridge(_system) { ClosedReason = ClosedReason };
+        Actors = actors;
         var hasStore = actors.Node.Settings.StoreEnabled;
         var isServer = actors.Node.KeepsData;
         if (hasStore)

@@ -5,14 +5,15 @@ using TiKvActors.Client.Transport;
 using TiKvActors.Node.Grpc;
 using TiKvActors.Node.Grpc.Services;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Node.Lifecycle;
 
 /// <summary>
-/// The transport of a client in a node's process. Requests for the node's own store go straight to its actors; all
-/// others go by gRPC. The client may be older than the node, so its only endpoint is a placeholder for a PD port that
-/// the node finds. Thread-safe.
+/// The transport of a client in a node's process. Requests for the node's own store and for timestamps are actor
+/// messages; all others go by gRPC. The client may be older than the node, so its only endpoint is a placeholder for a
+/// PD port that the node finds. Thread-safe.
 /// </summary>
 /// <param name="ports">Returns the node's ports; null until they are open.</param>
 internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?> ports) : ITransport
@@ -28,6 +29,8 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?
     public IContinuationQueue Callers => _network.Callers;
 
     public FeedConnections Feeds => _network.Feeds;
+
+    private TimestampRoute Timestamps => field ??= new TimestampRoute(AskForTimestampsAsync);
 
     /// <summary>Creates a client that connects at its first call.</summary>
     /// <exception cref="InvalidRequestException">An option is out of its range.</exception>
@@ -62,6 +65,8 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?
         AttemptCancellation attempt
     )
     {
+        if (request is TsoRequest tso && Timestamps.TryAsk(tso, attempt.Token) is { } asking)
+            return await asking.ConfigureAwait(false);
         if (address != Placeholder)
             return await _network.AskAsync(address, request, delivery, attempt).ConfigureAwait(false);
         var pd = _pd ??= await FindPdAsync(attempt).ConfigureAwait(false);
@@ -83,6 +88,23 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?
         await _network.DisposeAsync().ConfigureAwait(false);
     }
 
+    private async Task<TsoResponse> AskForTimestampsAsync(TsoRequest request, CancellationToken cancellation)
+    {
+        var actors = ports()?.Actors ?? throw Unavailable("the node is still starting");
+        using var end = CancellationTokenSource.CreateLinkedTokenSource(cancellation, _closed.Token);
+        try
+        {
+            var deadline = new CallDeadline(options.PdAttemptTimeout, end.Token);
+            var response = await actors.AskPdAsync<TsoResponse>(request, deadline).ConfigureAwait(false);
+            PdService.ThrowIfRefused(response);
+            return response;
+        }
+        catch (RpcException e)
+        {
+            throw Unreachable(Placeholder, e);
+        }
+    }
+
     private async Task<IRegionResponse> SendLocallyAsync(
         InProcessKvService store,
         IRegionRequest request,
@@ -98,10 +120,7 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?
 
         try
         {
-            using var end = CancellationTokenSource.CreateLinkedTokenSource(attempt.Token, _closed.Token);
-            return await store
-                .SendAsync(request, attempt.Timeout, delivery.TryMarkSent, end.Token)
-                .ConfigureAwait(false);
+            return await store.SendAsync(request, delivery, attempt, _closed.Token).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (_closed.IsCancellationRequested)
         {
@@ -109,11 +128,7 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?
         }
         catch (RpcException e)
         {
-            throw new NodeUnreachableException(store.Address, e.Status.Detail)
-            {
-                Status = e.StatusCode,
-                WasConnected = true,
-            };
+            throw Unreachable(store.Address, e);
         }
         finally
         {
@@ -134,6 +149,9 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?
                 "PD does not respond to this node, or no PD node has gRPC client ports (tikv.grpc.enabled)"
             );
     }
+
+    private static NodeUnreachableException Unreachable(string address, RpcException refusal) =>
+        new(address, refusal.Status.Detail) { Status = refusal.StatusCode, WasConnected = true };
 
     private static NodeUnreachableException Unavailable(string reason) =>
         new(Placeholder, reason) { Status = StatusCode.Unavailable };

@@ -85,6 +85,46 @@ public sealed class SharedThreadsTests
         release.Set();
     }
 
+    [Fact]
+    public void Guest_is_refused_while_a_thread_runs_and_once_in_32_times()
+    {
+        Assert.False(_work.AdmitGuest(running: 1, now: 0));
+        Assert.Equal(62, Enumerable.Range(0, 64).Count(_ => _work.AdmitGuest(running: 0, now: 0)));
+    }
+
+    [Fact]
+    public async Task Guest_runs_work_without_its_context_and_hands_the_rest_over()
+    {
+        using var system = ActorSystem.Create(
+            "guests",
+            $$"""
+            shared { executor = "{{typeof(SharedThreads).AssemblyQualifiedName}}", gathers = off }
+            """
+        );
+        var dispatcher = system.Dispatchers.Lookup("shared");
+        var local = new AsyncLocal<string> { Value = "of the caller" };
+        await Eventually.TrueAsync(() => Task.Run(IsRunByGuestAsync), "a guest runs the work");
+
+        async Task<bool> IsRunByGuestAsync()
+        {
+            var response = new TaskCompletionSource<(bool, string?)>(
+                TaskCreationOptions.RunContinuationsAsynchronously
+            );
+            var rest = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            SharedThreads.SendAsGuest(system, Send, response.Task);
+            var (isGuest, value) = await response.Task;
+            Assert.Null(value);
+            await rest.Task.WaitAsync(TimeSpan.FromSeconds(30));
+            return isGuest;
+
+            void Send()
+            {
+                dispatcher.Schedule(() => response.SetResult((Thread.CurrentThread.IsThreadPoolThread, local.Value)));
+                dispatcher.Schedule(rest.SetResult);
+            }
+        }
+    }
+
     private sealed class Named(string name) : IRunnable
     {
         public void Run() => throw new NotSupportedException();

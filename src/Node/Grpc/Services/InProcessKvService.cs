@@ -1,16 +1,18 @@
 using Akka.Actor;
 using Google.Protobuf;
 using Grpc.Core;
+using TiKvActors.Actors.Dispatchers;
 using TiKvActors.Actors.Gateway;
 using TiKvActors.Node.Access;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Routing;
 using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
-/// Serves requests of clients in the node's process as <see cref="KvService"/> does, but without the network. Requests
-/// and responses are copied, so the store and its client never share a message or its bytes. Thread-safe.
+/// Serves requests of clients in the node's process as <see cref="KvService"/> does, but without the network. The store
+/// and its client never share a message or its bytes: whatever either may still refer to is copied. Thread-safe.
 /// </summary>
 /// <param name="address">host:port under which PD lists the store.</param>
 internal sealed class InProcessKvService(
@@ -25,19 +27,17 @@ internal sealed class InProcessKvService(
 
     public string Address => address;
 
-    /// <param name="timeout">How long the caller waits. The store drops the request after that time.</param>
-    /// <param name="mayBeSent">
-    /// Called once, just before the store gets the request. Returns false if the caller has given up.
-    /// </param>
+    /// <param name="attempt">Ends the wait. The store drops the request after its timeout.</param>
+    /// <param name="closed">Cancelled when the client is disposed of.</param>
     /// <exception cref="RpcException">
     /// The store does not serve, has stopped without a response, or the request is too large.
     /// </exception>
     /// <exception cref="OperationCanceledException">The caller has given up.</exception>
     public async Task<IRegionResponse> SendAsync(
         IRegionRequest request,
-        TimeSpan timeout,
-        Func<bool> mayBeSent,
-        CancellationToken cancellationToken
+        RequestSendState delivery,
+        AttemptCancellation attempt,
+        CancellationToken closed
     )
     {
         var gateway = CurrentGateway();
@@ -51,25 +51,39 @@ internal sealed class InProcessKvService(
         var copy = (IRegionRequest)request.Descriptor.Parser.ParseFrom(bytes);
         if (access.Screen(CallerIdentification.InProcess, copy) is { } refusal)
             return refusal;
-        rules.Prepare(copy, timeout);
+        rules.Prepare(copy, attempt.Timeout);
 
         using var memory = gateway.ResponseMemory.OpenAccount();
-        using var end = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, gateway.Stopped);
+        var reply = new TaskCompletionSource<IRegionResponse>(TaskCreationOptions.RunContinuationsAsynchronously);
+        using var onTimeout = attempt.Token.UnsafeRegister(Cancel, reply);
+        using var onClose = closed.UnsafeRegister(Cancel, reply);
+        using var onStop = gateway.Stopped.UnsafeRegister(Cancel, reply);
         try
         {
-            if (end.IsCancellationRequested || !mayBeSent())
-                throw new OperationCanceledException(cancellationToken);
-            var response = await shard
-                .Ask<IRegionResponse>(new MemoryTrackedRequest(copy, memory), Timeout.InfiniteTimeSpan, end.Token)
-                .ConfigureAwait(false);
+            if (reply.Task.IsCanceled || !delivery.TryMarkSent())
+                throw new OperationCanceledException(attempt.Token);
+            var message = new MemoryTrackedRequest(copy, memory);
+            var sender = gateway.SenderFor(reply);
+            var isRead = copy is GetRequest or RawGetRequest or IScanRequest;
+            if (isRead)
+                SharedThreads.SendAsGuest(actors.System, () => shard.Tell(message, sender), reply.Task);
+            else
+                shard.Tell(message, sender);
+            var response = await reply.Task.ConfigureAwait(false);
             rules.Inspect(response);
-            return (IRegionResponse)response.Descriptor.Parser.ParseFrom(response.ToByteArray());
+            // Rows are read for this response alone. Region errors refer to the store's regions and peers.
+            return isRead && response.RegionError is null
+                ? response
+                : (IRegionResponse)response.Descriptor.Parser.ParseFrom(response.ToByteArray());
         }
         catch (OperationCanceledException) when (gateway.Stopped.IsCancellationRequested)
         {
             throw RpcErrors.Unavailable("the store has stopped or is restarting");
         }
     }
+
+    private static void Cancel(object? reply, CancellationToken token) =>
+        ((TaskCompletionSource<IRegionResponse>)reply!).TrySetCanceled(token);
 
     private WatchedGateway CurrentGateway()
     {
@@ -82,11 +96,15 @@ internal sealed class InProcessKvService(
     private sealed class WatchedGateway
     {
         private readonly CancellationTokenSource _stopped = new();
+        private readonly IActorRefProvider _provider;
+        private readonly ActorPath _senderPath;
 
         public WatchedGateway(IActorRef actor, ResponseQuota responseMemory)
         {
             Actor = actor;
             ResponseMemory = responseMemory;
+            _provider = ((IInternalActorRef)actor).Provider;
+            _senderPath = _provider.TempPath();
             _ = WatchAsync();
         }
 
@@ -96,6 +114,13 @@ internal sealed class InProcessKvService(
 
         /// <summary>Cancelled when the gateway has stopped. Its remaining requests may never be answered.</summary>
         public CancellationToken Stopped => _stopped.Token;
+
+        /// <summary>
+        /// Returns a sender that completes a task. An Ask would also register its sender for other nodes, and wake a
+        /// thread to remove it again.
+        /// </summary>
+        public FutureActorRef<IRegionResponse> SenderFor(TaskCompletionSource<IRegionResponse> reply) =>
+            new(reply, _senderPath, _provider);
 
         private async Task WatchAsync()
         {

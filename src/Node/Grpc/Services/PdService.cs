@@ -214,14 +214,17 @@ internal sealed class PdService(ActorBridge actors, PdMembers members) : PD.PDBa
         IAsyncStreamReader<TsoRequest> requestStream,
         IServerStreamWriter<TsoResponse> responseStream,
         ServerCallContext context
-    ) => AnswerAllAsync(requestStream, responseStream, context, response =>
-        {
-            if (response.Header.Error is { } error)
-                throw RpcErrors.Of(
-                    error.Type == ErrorType.InvalidValue ? StatusCode.InvalidArgument : StatusCode.Unavailable,
-                    error.Message
-                );
-        });
+    ) => AnswerAllAsync(requestStream, responseStream, context, ThrowIfRefused);
+
+    /// <exception cref="RpcException">PD has issued no timestamps.</exception>
+    public static void ThrowIfRefused(TsoResponse response)
+    {
+        if (response.Header.Error is { } error)
+            throw RpcErrors.Of(
+                error.Type == ErrorType.InvalidValue ? StatusCode.InvalidArgument : StatusCode.Unavailable,
+                error.Message
+            );
+    }
 
     public override Task QueryRegion(
         IAsyncStreamReader<QueryRegionRequest> requestStream,
