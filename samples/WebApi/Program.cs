@@ -80,11 +80,7 @@ app.MapPut("/deliveries/{day}/{number}", (DateOnly day, long number) => transact
         return Results.NoContent();
     }));
 
-app.MapGet("/packed", async () =>
-{
-    using var snapshot = await transactions.SnapshotAsync();
-    return await snapshot.GetCounterAsync(Packer.Packed);
-});
+app.MapGet("/packed", () => transactions.GetCounterAsync(Packer.Packed));
 
 app.MapHealthChecks("/health");
 app.Run();

@@ -76,6 +76,18 @@ public class IsolationCheckerTests
         Assert.Equal(anomaly, IsolationChecker.Check([writer, reader])?.Anomaly);
     }
 
+    [Theory]
+    [InlineData("R x=", 4, null)]
+    [InlineData("R x=", 6, Anomaly.StaleRead)]
+    [InlineData("R y=", 6, Anomaly.StaleRead)]
+    internal void Read_must_see_a_commit_that_an_earlier_read_has_seen(string read, long began, Anomaly? anomaly)
+    {
+        var writer = Parse("A x= y= x+1 y+2") with { Began = 1, Ended = 20 };
+        var earlier = Parse("E x=1") with { Began = 2, Ended = 5 };
+        var later = Parse(read) with { Began = began, Ended = 9 };
+        Assert.Equal(anomaly, IsolationChecker.Check([writer, earlier, later])?.Anomaly);
+    }
+
     [Fact]
     public void The_explanation_is_the_shortest_cycle() =>
         Assert.Equal(

@@ -19,11 +19,8 @@ internal sealed class OwnDatabase(ITransactionClient transactions) : IDatabase
             await transaction.CommitAsync(token);
         });
 
-    public async Task<byte[]?> ReadAsync(byte[] key, CancellationToken cancellation)
-    {
-        using var snapshot = await transactions.SnapshotAsync(cancellation);
-        return await snapshot.GetAsync(key, cancellation);
-    }
+    public Task<byte[]?> ReadAsync(byte[] key, CancellationToken cancellation) =>
+        transactions.GetAsync(key, cancellation);
 
     public async Task<int> ScanAsync(byte[] start, CancellationToken cancellation)
     {

@@ -234,7 +234,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         var key = "tkv"u8.ToArray();
         await WaitAsync(
             client.Admin.KeyKind == KeyKind.Transactional
-                ? client.Transactions.ReadCommitted().GetAsync(key, cancellation)
+                ? client.Transactions.GetAsync(key, cancellation)
                 : client.Raw.GetAsync(key, cancellation),
             () => MissingAsync("no region's leader has served a read", running)
         );

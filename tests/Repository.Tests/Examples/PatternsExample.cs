@@ -53,7 +53,7 @@ internal static class PatternsExample
 
         // begin
         await client.Transactions.RunAsync(transaction => transaction.AddToCounterAsync(new TupleKey("visits"), 3));
-        long visits = await client.Transactions.ReadCommitted().GetCounterAsync(new TupleKey("visits"));
+        long visits = await client.Transactions.GetCounterAsync(new TupleKey("visits"));
         // end
         Assert.Equal(3, visits);
     }

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Stress.Check;
 
@@ -32,6 +33,24 @@ internal sealed class HistoryClient(StoreCluster cluster, int number)
                 [.. Keys.Zip(found, (key, value) => Read(key, value, isLocked: false))],
                 []
             );
+        await GetLatestAsync(World.Pick(Keys));
+    }
+
+    /// <summary>Gets a key without a timestamp. A real client would use a snapshot if the key is locked.</summary>
+    private async Task GetLatestAsync(ByteString key)
+    {
+        var began = Cluster.Pd.NextTimestamp(1);
+        var get = new GetRequest
+        {
+            Context = new Context { IsolationLevel = IsolationLevel.RccheckTs },
+            Key = key,
+            Version = ulong.MaxValue,
+        };
+        var caller = new TxnCaller(Cluster, $"history client {number}");
+        if (await caller.TryAsync<GetResponse>(RegionKeys.FromTxnKey(key), _ => get, 2) is not { Error: null } found)
+            return;
+        var value = found.NotFound ? null : found.Value.ToStringUtf8();
+        Record(began, HistoryOutcome.Ok, [Read(key, value, isLocked: false)], []);
     }
 
     protected override async Task TransactAsync()
@@ -66,6 +85,7 @@ internal sealed class HistoryClient(StoreCluster cluster, int number)
             mutations.AddRange(keys.Except(changed).Select(key => new Mutation { Op = Op.Lock, Key = key }));
         var outcome = await CommitAsync(start, mutations, forUpdate);
         Record(start, outcome, [.. read.Zip(found, (key, value) => Read(key, value, isLocked))], writes);
+        await GetLatestAsync(changed[^1]);
     }
 
     /// <summary>

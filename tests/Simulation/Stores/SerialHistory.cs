@@ -11,7 +11,13 @@ internal sealed record SerialTransaction(
     ulong? Timestamp,
     IReadOnlyList<(string Key, string? Value)> Reads,
     IReadOnlyDictionary<string, string?> Writes
-);
+)
+{
+    /// <summary>
+    /// For a get without a timestamp, the oldest state that it may show. <see cref="Timestamp"/> is then the newest.
+    /// </summary>
+    public ulong? NotBefore { get; init; }
+}
 
 /// <summary>
 /// Checks that transactions could have run sequentially, in the order of their timestamps. That finds more than a
@@ -30,14 +36,17 @@ internal static class SerialHistory
         {
             foreach (var (key, found) in reader.Reads)
             {
-                var writer = history
+                var writers = history
                     .Where(t => !ReferenceEquals(t, reader) && t.Timestamp <= reader.Timestamp)
                     .Where(t => t.Writes.ContainsKey(key))
-                    .MaxBy(t => t.Timestamp);
+                    .ToList();
+                var oldest = reader.NotBefore ?? reader.Timestamp;
+                var writer = writers.Where(t => t.Timestamp <= oldest).MaxBy(t => t.Timestamp);
                 var current = writer?.Writes[key];
-                if (found != current && !undecided.Contains((key, found)))
+                var isNewer = writers.Exists(t => t.Timestamp > oldest && t.Writes[key] == found);
+                if (found != current && !isNewer && !undecided.Contains((key, found)))
                     return $"{reader.Name} found {found ?? "nothing"} in {key}, but at its timestamp "
-                        + $"{reader.Timestamp} the key had {current ?? "nothing"} of {writer?.Name ?? "nobody"}";
+                        + $"{oldest} the key had {current ?? "nothing"} of {writer?.Name ?? "nobody"}";
             }
         }
 

@@ -19,6 +19,7 @@ internal sealed class SerializableClient : TransactionClient
         "serializable: a check met a lock",
         "serializable: a check passed",
         "serializable: a commit was pushed",
+        "serializable: gets without a timestamp",
         "serializable: optimistic commits",
         "serializable: pessimistic commits",
     ];
@@ -70,6 +71,7 @@ internal sealed class SerializableClient : TransactionClient
             var values = await _client.SnapshotAt(timestamp).BatchGetAsync(_keys);
             var reads = _keys.Zip(values, (key, value) => (key, Text(value))).ToList();
             Record($"audit@{timestamp}", timestamp, reads, []);
+            await GetLatestAsync(World.Pick(_keys));
         }
         catch (TikvException)
         {
@@ -88,6 +90,7 @@ internal sealed class SerializableClient : TransactionClient
             await run.WorkAsync();
             await run.CommitAsync();
             World.Coverage.Count($"serializable: {(isPessimistic ? "pessimistic" : "optimistic")} commits");
+            await GetLatestAsync(World.Pick(_keys));
         }
         catch (TikvException e)
         {
@@ -97,12 +100,29 @@ internal sealed class SerializableClient : TransactionClient
         }
     }
 
+    /// <summary>
+    /// Gets a key without a timestamp. The get must see no less than the commits and snapshots that have ended, and no
+    /// more than the next snapshot.
+    /// </summary>
+    private async Task GetLatestAsync(string key)
+    {
+        var known = Cluster
+            .SerialTransactions.Where(t => t.Writes.ContainsKey(key) || t.Reads.Any(read => read.Key == key))
+            .Max(t => t.NotBefore ?? t.Timestamp);
+        var value = await _client.GetStringAsync(key);
+        var next = Cluster.Pd.NextTimestamp(1);
+        Record($"get@{next}", next, [(key, value)], [], notBefore: known ?? 0);
+        World.Coverage.Count("serializable: gets without a timestamp");
+    }
+
     private void Record(
         string name,
         ulong? timestamp,
         List<(string, string?)> reads,
-        Dictionary<string, string?> writes
-    ) => Cluster.SerialTransactions.Add(new SerialTransaction(name, timestamp, reads, writes));
+        Dictionary<string, string?> writes,
+        ulong? notBefore = null
+    ) =>
+        Cluster.SerialTransactions.Add(new SerialTransaction(name, timestamp, reads, writes) { NotBefore = notBefore });
 
     private static string? Text(byte[]? value) => value is null ? null : Encoding.ASCII.GetString(value);
 

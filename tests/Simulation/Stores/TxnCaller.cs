@@ -78,6 +78,7 @@ internal sealed class TxnCaller(StoreCluster cluster, string name) : IRegionCall
             RegionEpoch = region.RegionEpoch,
             Peer = peer,
             ApiVersion = APIVersion.V1,
+            IsolationLevel = request.Context?.IsolationLevel ?? IsolationLevel.Si,
         };
         return sent;
     }

@@ -213,15 +213,25 @@ internal sealed class IsolationChecker
 
     // ---- time
 
+    /// <summary>Checks that no read misses a commit that was acknowledged, or seen by another read, before.</summary>
     private IsolationFinding? CheckFreshness()
     {
+        var visibleSince = _history.Select(t => t.Ended).ToArray();
+        foreach (var reader in _history)
+        {
+            foreach (var read in reader.Reads.Where(r => r.Version is not null))
+            {
+                var writer = _writers[new Version(read.Key, read.Version)];
+                visibleSince[writer] = Math.Min(visibleSince[writer], reader.Ended);
+            }
+        }
+
         foreach (var reader in _history)
         {
             foreach (var read in reader.Reads)
             {
-                if (
-                    NextWriters(read).Select(w => _history[w]).FirstOrDefault(w => w.Ended < reader.Began) is { } writer
-                )
+                var missed = NextWriters(read).Where(w => visibleSince[w] < reader.Began);
+                if (missed.Select(w => _history[w]).FirstOrDefault() is { } writer)
                     return new IsolationFinding(
                         Anomaly.StaleRead,
                         $"{reader.Name} found {read.Version ?? "nothing"} in {read.Key}, "

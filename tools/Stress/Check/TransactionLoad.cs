@@ -7,7 +7,8 @@ namespace TiKvActors.Stress.Check;
 /// <summary>
 /// Runs the transactions of one client process of <c>tkv stress check --workload txn</c>. Some move money between a few
 /// accounts; half of these are pessimistic, and some of the optimistic ones lock what they read. Others add up all
-/// accounts; some of these read the past, or from any replica. In between run those of <see cref="RotaLoad"/>.
+/// accounts; some of these read the past, or from any replica. In between run gets without a timestamp, and the
+/// transactions of <see cref="RotaLoad"/>.
 /// </summary>
 internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
 {
@@ -50,12 +51,13 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
             while (!stop.IsCancellationRequested)
             {
                 await CheckLoad.TolerateAsync(() =>
-                    random.Next(12) switch
+                    random.Next(18) switch
                     {
                         0 => AuditAsync(TimeSpan.Zero),
                         1 => AuditAsync(TimeSpan.FromMilliseconds(random.Next(1, 5_000))),
                         < 6 => rota.RunAsync(client, TransactionIsolation.Serializable),
-                        _ => TransferAsync(),
+                        < 12 => TransferAsync(),
+                        _ => GetAsync(),
                     }
                 );
                 await Task.Delay(random.Next(MaxPauseMilliseconds), CancellationToken.None);
@@ -85,6 +87,21 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
                     return await snapshot.BatchGetAsync(all);
                 },
                 (json, values) => HistoryWriter.WriteTexts(json, "values", values)
+            );
+        }
+
+        private async Task GetAsync()
+        {
+            var key = (TikvBytes)CheckLoad.Key(random.Next(keys));
+            await recorder.RunAsync(
+                HistoryKind.Transaction,
+                json =>
+                {
+                    json.WriteNumber("began", HistoryWriter.Now);
+                    HistoryWriter.WriteTexts(json, "keys", [key.ToArray()]);
+                },
+                () => client.GetAsync(key),
+                (json, value) => HistoryWriter.WriteTexts(json, "values", [value])
             );
         }
 

@@ -4,8 +4,13 @@ namespace TiKvActors.Client;
 /// Runs transactions over any keys of a cluster. Transactional keys are separate from the keys of
 /// <see cref="IRawClient"/>. <see cref="TikvClient"/> describes timeouts and errors. Any number of transactions may be
 /// open concurrently. Thread-safe.
+/// <para>
+/// Its own reads belong to no transaction. Each returns the latest committed values, so two reads may see different
+/// states. <see cref="IKeyReader.GetAsync"/> is linearizable, and takes one round trip unless a transaction is
+/// committing the key. A batch or a scan takes a new <see cref="ISnapshot"/>. All can fail as a snapshot's reads do.
+/// </para>
 /// </summary>
-public interface ITransactionClient
+public interface ITransactionClient : IKeyReader
 {
     /// <summary>
     /// Runs a transaction and commits it. Its snapshot is taken at its first read. If the transaction conflicts with
@@ -67,7 +72,7 @@ public interface ITransactionClient
     ISnapshot SnapshotAt(ulong timestamp, SnapshotOptions? options = null);
 
     /// <summary>
-    /// Returns a view that takes a new snapshot for each read. So each read returns the latest committed values, and
+    /// Returns this client's own reads as an <see cref="ISnapshot"/>. Each read returns the latest committed values, and
     /// two reads may see different states (isolation level read committed).
     /// </summary>
     ISnapshot ReadCommitted();

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using Google.Protobuf;
 using Google.Protobuf.Collections;
 using TiKvActors.Client.Regions;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -36,27 +37,33 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
                 .ConfigureAwait(false);
             var requestKey = cluster.RequestKey(key);
             await EnsureTimestampAsync(call).ConfigureAwait(false);
-            var replicas = ChooseReplicas();
-            while (true)
-            {
-                var response = await cluster
-                    .Router.SendAsync<GetResponse>(
-                        call,
-                        requestKey,
-                        () =>
-                            new GetRequest
-                            {
-                                Context = NewContext(),
-                                Key = requestKey,
-                                Version = Timestamp,
-                            },
-                        replicas
-                    )
-                    .ConfigureAwait(false);
-                if (!await TryResolveLocksAsync(call, [response.Error]).ConfigureAwait(false))
-                    return response.NotFound ? null : response.Value.ToByteArray();
-            }
+            return await GetAsync(call, requestKey).ConfigureAwait(false);
         });
+
+    /// <summary>Reads a key as a part of a call. The snapshot must have its timestamp.</summary>
+    internal async Task<byte[]?> GetAsync(Call call, ByteString requestKey)
+    {
+        var replicas = ChooseReplicas();
+        while (true)
+        {
+            var response = await cluster
+                .Router.SendAsync<GetResponse>(
+                    call,
+                    requestKey,
+                    () =>
+                        new GetRequest
+                        {
+                            Context = NewContext(),
+                            Key = requestKey,
+                            Version = Timestamp,
+                        },
+                    replicas
+                )
+                .ConfigureAwait(false);
+            if (!await TryResolveLocksAsync(call, [response.Error]).ConfigureAwait(false))
+                return response.NotFound ? null : response.Value.ToByteArray();
+        }
+    }
 
     public Task<IReadOnlyList<byte[]?>> BatchGetAsync(
         IReadOnlyList<TikvBytes> keys,

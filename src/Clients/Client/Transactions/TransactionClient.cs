@@ -5,6 +5,25 @@ namespace TiKvActors.Client.Transactions;
 
 internal sealed class TransactionClient(TxnContext cluster) : ITransactionClient
 {
+    public ITikvSerializer Serializer => cluster.Options.Serializer;
+
+    private LatestSnapshot Latest => field ??= new LatestSnapshot(this, cluster);
+
+    public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
+        Latest.GetAsync(key, cancellationToken);
+
+    public Task<IReadOnlyList<byte[]?>> BatchGetAsync(
+        IReadOnlyList<TikvBytes> keys,
+        CancellationToken cancellationToken = default
+    ) => Latest.BatchGetAsync(keys, cancellationToken);
+
+    public IAsyncEnumerable<Pair> ScanAsync(
+        TikvBytes start,
+        TikvBytes end,
+        ScanOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => Latest.ScanAsync(start, end, options, cancellationToken);
+
     public Task<ITransaction> BeginAsync(
         TransactionOptions? options = null,
         CancellationToken cancellationToken = default
@@ -48,7 +67,7 @@ internal sealed class TransactionClient(TxnContext cluster) : ITransactionClient
         return new Snapshot(cluster, timestamp, options) { ChecksTimestamp = true };
     }
 
-    public ISnapshot ReadCommitted() => new LatestSnapshot(this, cluster.Options.Serializer);
+    public ISnapshot ReadCommitted() => Latest;
 
     public Task<ulong?> FindOutcomeAsync(
         ulong startTimestamp,

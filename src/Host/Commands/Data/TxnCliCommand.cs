@@ -51,10 +51,8 @@ internal static class TxnCliCommand
         return _common.WithClient(command, async (client, parsed, output, cancellation) =>
         {
             var text = parsed.GetRequiredValue(key);
-            var value = await (await client.Transactions.SnapshotAsync(cancellation)).GetAsync(
-                _keys.Parse(parsed, "KEY", text),
-                cancellation
-            ) ?? throw _keys.NotFound(parsed, text);
+            var value = await client.Transactions.GetAsync(_keys.Parse(parsed, "KEY", text), cancellation)
+                ?? throw _keys.NotFound(parsed, text);
             if (output.Json)
                 RawCommand.PairAsJson(output, text, _keys.Format(parsed, value));
             else
