@@ -78,8 +78,8 @@ public sealed class BudgetTests(BudgetTests.CountingCluster shared, ITestOutputH
 
     [Fact]
     public Task Read_of_one_key_stays_within_its_budget() =>
-        CheckAsync(new Counts(RoundTrips: 2, RaftMessages: 0, Syncs: 0), async transactions =>
-            Assert.NotNull(await transactions.ReadCommitted().GetAsync(_prefix + "a0"))
+        CheckAsync(new Counts(RoundTrips: 1, RaftMessages: 0, Syncs: 0), async transactions =>
+            Assert.NotNull(await transactions.GetAsync(_prefix + "a0"))
         );
 
     [Fact]
