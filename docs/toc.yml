@@ -60,6 +60,7 @@
     - href: internals/leases.md
     - href: internals/health.md
     - href: internals/serializable.md
+    - href: internals/lock-waits.md
     - href: internals/sst-files.md
     - href: internals/backup.md
     - href: internals/feeds.md

@@ -14,16 +14,15 @@ internal sealed class FlakyLink(FakeCluster cluster) : ITransport
 
     public FeedConnections Feeds => throw new ServerErrorException("this transport has no streams");
 
-    public TikvClient Client =>
-        field ??= new TikvClient(
-            new TikvClientOptions
-            {
-                Endpoints = "n1:1",
-                TimeProvider = cluster.Time!,
-                Random = new Random(1),
-            },
-            _ => this
-        );
+    public TikvClientOptions Options { get; set; } =
+        new()
+        {
+            Endpoints = "n1:1",
+            TimeProvider = cluster.Time!,
+            Random = new Random(1),
+        };
+
+    public TikvClient Client => field ??= new TikvClient(Options, _ => this);
 
     /// <summary>
     /// Returns how long the client is paused just before it sends a request to a store. It can't give up meanwhile.

@@ -68,6 +68,10 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     public void NoteOwnCommit(ulong startTs, ByteString primary, ulong commitTs) =>
         _decided.Add(startTs, primary, TxnStatus.Committed(commitTs) with { IsOwn = true });
 
+    /// <summary>Like <see cref="NoteOwnCommit"/>, for a transaction that will never commit.</summary>
+    public void NoteOwnRollback(ulong startTs, ByteString primary) =>
+        _decided.Add(startTs, primary, TxnStatus.RolledBack with { IsOwn = true });
+
     /// <summary>Removes the locks of decided transactions.</summary>
     /// <param name="now">A timestamp. Transactions whose locks have expired by then are rolled back.</param>
     /// <returns>The locks that could not be removed, because their transactions are alive.</returns>

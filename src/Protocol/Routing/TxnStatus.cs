@@ -27,7 +27,7 @@ internal enum TxnState
 /// True if the state applies only to the lock that was found, because the transaction has another primary key by now.
 /// </param>
 /// <param name="IsOwn">
-/// True if this client has committed the transaction, and so has started to remove its locks.
+/// True if this client has ended the transaction, and so has started to remove its locks.
 /// </param>
 internal readonly record struct TxnStatus(
     TxnState State,

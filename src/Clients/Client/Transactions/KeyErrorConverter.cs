@@ -55,15 +55,16 @@ internal static class KeyErrorConverter
             _ => call.Refused(error.Abort.Length > 0 ? error.Abort : error.ToString()),
         };
 
-    /// <summary>
-    /// Returns the conflict of an optimistic transaction that has found the lock of a transaction that began later.
-    /// </summary>
-    public static WriteConflictException ConflictWithLaterLock(LockInfo held, KeySpace keys) =>
-        new(
-            $"{Describe(held, keys)}, which began after this one: run this one again",
+    /// <summary>Returns the conflict of a commit that must not wait for a lock.</summary>
+    public static WriteConflictException ConflictWithLock(LockInfo held, KeySpace keys)
+    {
+        var reason = held.LockType == Op.PessimisticLock ? "is pessimistic" : "began after this one";
+        return new(
+            $"{Describe(held, keys)}, which {reason}: run this one again",
             UserKey(held.Key, keys),
             conflictTimestamp: 0
         );
+    }
 
     public static KeyExistsException Exists(ByteString key, KeySpace keys) =>
         new(

@@ -59,8 +59,24 @@ internal sealed class KeyedMutex<TKey>(IContinuationQueue callers, TimeProvider 
 
     public sealed class Turn(KeyedMutex<TKey> queues, TKey key) : IDisposable
     {
-        public TKey Key => key;
+        private TKey? _held = key;
 
-        public void Dispose() => queues.PassOn(key);
+        /// <summary>Null once the turn has ended.</summary>
+        public TKey? Key => _held;
+
+        /// <summary>
+        /// Ends the turn if its holder has to wait for another key, whose owner may be waiting for this turn.
+        /// </summary>
+        public void NoteWaitFor(TKey awaited)
+        {
+            if (!awaited.Equals(_held))
+                Dispose();
+        }
+
+        public void Dispose()
+        {
+            if (Interlocked.Exchange(ref _held, null) is { } held)
+                queues.PassOn(held);
+        }
     }
 }

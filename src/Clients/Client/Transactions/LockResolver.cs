@@ -12,6 +12,8 @@ namespace TiKvActors.Client.Transactions;
 /// </summary>
 internal sealed class LockResolver
 {
+    private const int LocksPerScan = 256;
+
     private readonly TxnContext _cluster;
     private readonly TransactionResolver _transactions;
     private readonly ConcurrentDictionary<ulong, byte> _resolving = new();
@@ -57,6 +59,9 @@ internal sealed class LockResolver
     public void NoteOwnCommit(ulong startTs, ByteString primary, ulong commitTs) =>
         _transactions.NoteOwnCommit(startTs, primary, commitTs);
 
+    /// <inheritdoc cref="TransactionResolver.NoteOwnRollback"/>
+    public void NoteOwnRollback(ulong startTs, ByteString primary) => _transactions.NoteOwnRollback(startTs, primary);
+
     /// <summary>Handles the locks that a write has found: removes the locks of decided transactions.</summary>
     /// <returns>A lock that could not be removed; null if none.</returns>
     public async Task<LockInfo?> ClearAsync(Call call, IReadOnlyList<LockInfo> locks)
@@ -67,6 +72,47 @@ internal sealed class LockResolver
         ).FirstOrDefault();
         NoteLock(call, inTheWay ?? locks[0]);
         return inTheWay;
+    }
+
+    /// <summary>Waits until a transaction no longer locks a key. Removes the lock if it expires.</summary>
+    public async Task WaitForReleaseAsync(Call call, LockInfo met)
+    {
+        NoteLock(call, met);
+        while (true)
+        {
+            await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
+            // The transaction's status would not tell: the release of a pessimistic lock leaves no record.
+            var left = await FindAsync(call, met.LockVersion, met.Key, KeyRanges.After(met.Key)).ConfigureAwait(false);
+            if (left.Count == 0 || await ClearAsync(call, left).ConfigureAwait(false) is null)
+                return;
+        }
+    }
+
+    /// <summary>Returns the locks that one transaction has in a range of request keys.</summary>
+    public async Task<List<LockInfo>> FindAsync(Call call, ulong startTs, ByteString start, ByteString end)
+    {
+        var found = new List<LockInfo>();
+        await _cluster.Router.WalkAsync(call.ForAuxiliaryRequests, start, end, ScanAsync).ConfigureAwait(false);
+        return found;
+
+        async Task<ByteString?> ScanAsync(Call step, CachedRegion region, ByteString from, ByteString to)
+        {
+            var page = await _cluster
+                .Router.TryAsync<ScanLockResponse>(step, region, () => new ScanLockRequest
+                    {
+                        StartKey = from,
+                        EndKey = to,
+                        MaxVersion = startTs,
+                        Limit = LocksPerScan,
+                    })
+                .ConfigureAwait(false);
+            if (page is null)
+                return null;
+            if (page.Error is { } error)
+                throw KeyErrorConverter.ToException(error, step, _cluster.Keys);
+            found.AddRange(page.Locks.Where(held => held.LockVersion == startTs));
+            return page.Locks.Count < LocksPerScan ? to : KeyRanges.After(page.Locks[^1].Key);
+        }
     }
 
     /// <summary>

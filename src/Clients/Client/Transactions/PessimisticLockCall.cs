@@ -22,6 +22,7 @@ internal sealed record AcquiredLock(ByteString? Value, ulong ForUpdateTs);
 /// <param name="wait">
 /// How long to wait for the locks of other transactions. 0: not at all. Null: as long as the call may last.
 /// </param>
+/// <param name="onWait">Called with a key whose pessimistic lock the transaction has to wait for.</param>
 internal sealed class PessimisticLockCall(
     TxnContext cluster,
     Call call,
@@ -29,7 +30,8 @@ internal sealed class PessimisticLockCall(
     ulong readTs,
     ByteString primary,
     IReadOnlyList<KeyToLock> wanted,
-    TimeSpan? wait
+    TimeSpan? wait,
+    Action<ByteString> onWait
 )
 {
     /// <summary>
@@ -137,6 +139,8 @@ internal sealed class PessimisticLockCall(
                 $"{KeyErrorConverter.Describe(inTheWay, cluster.Keys)}, "
                     + $"which did not release it within {wait!.Value.TotalSeconds:0.###} s: try again, or wait longer"
             );
+        if (inTheWay.LockType == Op.PessimisticLock)
+            onWait(inTheWay.Key);
         // A request that has waited at the store is retried immediately, to keep its place in the queue. If the store
         // answered quickly, back off first, to avoid flooding it.
         if (cluster.Time.GetElapsedTime(asked) < storeWait / 2)

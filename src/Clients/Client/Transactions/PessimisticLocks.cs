@@ -14,7 +14,7 @@ namespace TiKvActors.Client.Transactions;
 /// repeated after the last lock request has been answered, and a lock request is sent only after the last release has
 /// been answered.
 /// </remarks>
-internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs)
+internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, Action<ByteString> onWait)
 {
     private readonly CancellationTokenSource _end = new();
 
@@ -69,7 +69,7 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs)
         {
             try
             {
-                return await new PessimisticLockCall(cluster, call, startTs, readTs, primary, wanted, wait)
+                return await new PessimisticLockCall(cluster, call, startTs, readTs, primary, wanted, wait, onWait)
                     .RunAsync()
                     .ConfigureAwait(false);
             }

@@ -58,7 +58,7 @@ internal sealed class Transaction : ITransaction
         _isSerializable = cluster.IsSerializable(options);
         _writes = new WriteBuffer(cluster.Options);
         if (options is { Pessimistic: true })
-            _locks = new PessimisticLocks(cluster, startTimestamp);
+            _locks = new PessimisticLocks(cluster, startTimestamp, NoteWaitFor);
         if (_locks is not null || _isSerializable)
             _reads = new ReadSet(Math.Min(MaxReadSetBytes, cluster.Options.MaxTransactionBytes));
         if (startTimestamp != 0)
@@ -82,6 +82,9 @@ internal sealed class Transaction : ITransaction
 
     /// <summary>The timestamp of the snapshot, which a lock may have moved past the start timestamp.</summary>
     internal ulong ReadTimestamp => _snapshot.Current.Timestamp;
+
+    /// <summary>The turn that the transaction holds in <see cref="TxnContext.Conflicts"/>; null if none.</summary>
+    internal KeyedMutex<ByteString>.Turn? RetryTurn { get; set; }
 
     private bool IsCommitting => _commit is { Task.IsCompleted: false };
 
@@ -267,7 +270,8 @@ internal sealed class Transaction : ITransaction
                     [.. _writes.Keys],
                     primary,
                     deadline,
-                    PlanReadCheck()
+                    PlanReadCheck(),
+                    NoteWaitFor
                 );
                 CommitTimestamp = await committer.RunAsync(cancellationToken).ConfigureAwait(false);
             }
@@ -346,6 +350,8 @@ internal sealed class Transaction : ITransaction
         if (_failure is not null)
             ExceptionDispatchInfo.Throw(_failure);
     }
+
+    private void NoteWaitFor(ByteString requestKey) => RetryTurn?.NoteWaitFor(requestKey);
 
     /// <returns>Null if the commit need not check the reads.</returns>
     private ReadSetValidator? PlanReadCheck()
@@ -668,6 +674,8 @@ internal sealed class Transaction : ITransaction
             FreeIfDone();
         }
 
+        if (_locks is not null && _writes.Primary is { } primary)
+            _cluster.Locks.NoteOwnRollback(StartTimestamp, primary);
         _locks?.ReleaseAll();
     }
 

@@ -122,6 +122,7 @@ internal sealed class TransactionClient(TxnContext cluster) : ITransactionClient
                         ? new Transaction(cluster, 0, options)
                         : await OpenAsync(options, cancellationToken).ConfigureAwait(false);
                     run = transaction;
+                    transaction.RetryTurn = turn;
                     using var abort = transaction.AbortOn(cancellationToken);
                     var result = await body(transaction).ConfigureAwait(false);
                     if (turn is null)

@@ -49,6 +49,7 @@ internal sealed class TwoPhaseCommitter
 
     /// <summary>Null unless the transaction is serializable, and has read keys that it doesn't prewrite.</summary>
     private readonly ReadSetValidator? _check;
+    private readonly Action<ByteString> _onWait;
     private readonly bool _hasFewKeys;
     private readonly bool _fitsAsyncCommit;
     private readonly Lock _gate = new();
@@ -59,11 +60,15 @@ internal sealed class TwoPhaseCommitter
     private ulong _minCommitTs;
     private ulong _maxCommitTs;
 
+    /// <summary>The pessimistic lock that has made a prewrite fail; null if none.</summary>
+    private LockInfo? _yieldedTo;
+
     /// <param name="minCommitTs">
     /// A timestamp above all commits that happened before this commit began. 0: the committer gets one from PD.
     /// </param>
     /// <param name="keys">The keys to write, lock or check; at least one.</param>
     /// <param name="deadline">The commit timestamp must be below this one.</param>
+    /// <param name="onWait">Called with a key whose pessimistic lock the transaction has to wait for.</param>
     public TwoPhaseCommitter(
         TxnContext cluster,
         ulong startTs,
@@ -71,7 +76,8 @@ internal sealed class TwoPhaseCommitter
         List<BufferedKey> keys,
         ByteString primary,
         ulong deadline,
-        ReadSetValidator? check
+        ReadSetValidator? check,
+        Action<ByteString> onWait
     )
     {
         _cluster = cluster;
@@ -81,6 +87,7 @@ internal sealed class TwoPhaseCommitter
         _primary = primary;
         _deadline = deadline;
         _check = check;
+        _onWait = onWait;
         _items = new List<BatchKey>(keys.Count);
         var keyBytes = 0L;
         foreach (var own in keys)
@@ -197,14 +204,32 @@ internal sealed class TwoPhaseCommitter
         var met = KeyErrorConverter.LocksIn(response.Errors, call, _cluster.Keys);
         if (await _cluster.Locks.ClearAsync(call, met).ConfigureAwait(false) is { } inTheWay)
         {
-            // The other transaction began later and is committing, so this one has a conflict anyway. Waiting could
-            // even cause a deadlock, because the other transaction may wait for this one's locks.
-            if (!IsPessimistic && inTheWay.LockVersion > _startTs && inTheWay.LockType != Op.PessimisticLock)
-                throw KeyErrorConverter.ConflictWithLaterLock(inTheWay, _cluster.Keys);
+            CheckMayWait(inTheWay, mayHoldLocks: share.Count < _items.Count);
             await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
         }
 
         return share;
+    }
+
+    /// <summary>
+    /// Prevents deadlocks: a transaction with prewritten locks waits only for the prewritten locks of older ones. See
+    /// docs/internals/lock-waits.md.
+    /// </summary>
+    /// <exception cref="WriteConflictException">This transaction has to roll back.</exception>
+    private void CheckMayWait(LockInfo met, bool mayHoldLocks)
+    {
+        if (met.LockType == Op.PessimisticLock)
+        {
+            _onWait(met.Key);
+            if (!mayHoldLocks)
+                return;
+            _yieldedTo = met;
+            throw KeyErrorConverter.ConflictWithLock(met, _cluster.Keys);
+        }
+
+        // Even without locks a wait would be useless, because the commit of a younger transaction is a conflict.
+        if (met.LockVersion > _startTs)
+            throw KeyErrorConverter.ConflictWithLock(met, _cluster.Keys);
     }
 
     private PrewriteRequest Prewrite(IReadOnlyList<BatchKey> share, bool isWhole)
@@ -373,6 +398,9 @@ internal sealed class TwoPhaseCommitter
             var wasRefused = _fitsAsyncCommit || (_hasFewKeys && failure is WriteConflictException);
             if (_hasPrewritten || IsPessimistic || !wasRefused)
                 RollBack();
+            // An immediate retry would only meet the same lock again.
+            if (failure is WriteConflictException && _yieldedTo is { } held)
+                await _cluster.Locks.WaitForReleaseAsync(step.ForAuxiliaryRequests(), held).ConfigureAwait(false);
             ExceptionDispatchInfo.Throw(failure);
         }
 
@@ -417,7 +445,10 @@ internal sealed class TwoPhaseCommitter
         }
     }
 
-    private void RollBack() =>
+    private void RollBack()
+    {
+        if (IsPessimistic)
+            _cluster.Locks.NoteOwnRollback(_startTs, _primary);
         _cluster.Background.Run(() =>
             _cluster.SendAllAsync(
                 StartBackgroundCall("rollback"),
@@ -425,6 +456,7 @@ internal sealed class TwoPhaseCommitter
                 share => new BatchRollbackRequest { StartVersion = _startTs, Keys = { share } }
             )
         );
+    }
 
     private Call StartBackgroundCall(string what) =>
         _cluster.Start(what, RetrySafety.Read, CancellationToken.None, Timeout);
