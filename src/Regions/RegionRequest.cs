@@ -38,6 +38,9 @@ internal abstract class RegionRequest(Context context, TimeSpan deadline)
     /// </summary>
     public IReadOnlyDictionary<ByteString, LockRecord>? InMemoryPessimisticLocks { get; set; }
 
+    /// <summary>Set by the peer: ranges without values, which a scan skips.</summary>
+    public EmptyRangeCache? Cleared { get; set; }
+
     /// <summary>
     /// The size of the data that the request may add. An overloaded store throttles it, unless this is 0.
     /// </summary>
@@ -121,9 +124,6 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
 
     /// <summary>The size and the number of rows of the response; 0 if none.</summary>
     public virtual (int Bytes, int Rows) Sent => default;
-
-    /// <summary>Set by the peer: ranges without values, which a scan skips.</summary>
-    public EmptyRangeCache? Cleared { get; set; }
 
     /// <summary>True if the request reads only data that was committed at or below <see cref="ReadTs"/>.</summary>
     public virtual bool IsOfSnapshot => false;
@@ -253,6 +253,9 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
 
     /// <summary>The region keys that the current step reads and writes, ascending and without duplicates.</summary>
     public abstract IReadOnlyList<ByteString> Keys { get; }
+
+    /// <summary>Null unless the current step can choose its <see cref="Keys"/>.</summary>
+    public virtual IKeyChooser? KeyChooser => null;
 
     /// <summary>
     /// Set by the peer: what it knows of write records without reading them. Null until PD has given a new leader its

@@ -111,6 +111,7 @@ internal sealed partial class FakeCluster
             CommitRequest r => r.Keys,
             BatchRollbackRequest r => r.Keys,
             PessimisticLockRequest r => r.Mutations.Select(m => m.Key),
+            LockAvailableRequest r => [r.StartKey],
             PessimisticRollbackRequest r => r.Keys,
             TxnHeartBeatRequest r => [r.PrimaryLock],
             CheckTxnStatusRequest r => [r.PrimaryKey],

@@ -404,6 +404,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
         KvAccessRule.AddsData(message)
         || message
             is PessimisticLockRequest
+                or LockAvailableRequest
                 or IScanRequest
                 or RawBatchScanRequest
                 or Protocol.IBulkRequest

@@ -40,6 +40,7 @@ internal sealed class RestartableRead(
                 or MvccGetByStartTsRequest
                 or ExportRowsRequest
                 or CheckSecondaryLocksRequest
+                or LockAvailableRequest
                 or PessimisticLockRequest { ReturnValues: true, Mutations.Count: > 1 };
 
     public bool TryReserve(long bytes) => inner.TryReserve(bytes);

@@ -57,6 +57,9 @@ internal readonly record struct KvAccessRule(AccessLevel AccessLevel, RequestKey
             PessimisticLockRequest m => Write(
                 keys.Keys(m.Mutations.Select(mutation => mutation.Key)).Key(m.PrimaryLock)
             ),
+            LockAvailableRequest m => Write(
+                keys.Range(m.StartKey, m.EndKey).Keys(m.PrimaryLock.IsEmpty ? [] : [m.PrimaryLock])
+            ),
             PessimisticRollbackRequest m => Write(keys.Keys(m.Keys)),
             CommitRequest m => Write(keys.Keys(m.Keys).Keys(m.PrimaryKey.IsEmpty ? [] : [m.PrimaryKey])),
             BatchRollbackRequest m => Write(keys.Keys(m.Keys)),

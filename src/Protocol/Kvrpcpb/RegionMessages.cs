@@ -185,6 +185,10 @@ internal sealed partial class CheckReadsRequest : IRegionRequest;
 
 internal sealed partial class CheckReadsResponse : IKeyErrorResponse;
 
+internal sealed partial class LockAvailableRequest : IRegionRequest;
+
+internal sealed partial class LockAvailableResponse : IKeyErrorsResponse;
+
 public sealed partial class ScanLockRequest : IRegionRequest;
 
 public sealed partial class ScanLockResponse : IKeyErrorResponse;

@@ -71,6 +71,8 @@ internal static class Manifests
         ("TBRr", BatchRollbackResponse.Descriptor),
         ("TRC", CheckReadsRequest.Descriptor),
         ("TRCr", CheckReadsResponse.Descriptor),
+        ("TLA", LockAvailableRequest.Descriptor),
+        ("TLAr", LockAvailableResponse.Descriptor),
         ("TSL", ScanLockRequest.Descriptor),
         ("TSLr", ScanLockResponse.Descriptor),
         ("TRL", ResolveLockRequest.Descriptor),

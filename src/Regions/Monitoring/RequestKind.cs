@@ -30,6 +30,7 @@ internal sealed class RequestKind
         Write<CommitRequest>("kv_commit", m => (m.Keys.FirstOrDefault(), m.StartVersion)),
         Write<PessimisticLockRequest>("kv_pessimistic_lock", m => (m.Mutations.FirstOrDefault()?.Key, m.StartVersion)),
         Write<PessimisticRollbackRequest>("kv_pessimistic_rollback", m => (m.Keys.FirstOrDefault(), m.StartVersion)),
+        Write<LockAvailableRequest>("kv_lock_available", m => (m.StartKey, m.StartVersion)),
         Write<TxnHeartBeatRequest>("kv_txn_heart_beat", m => (m.PrimaryLock, m.StartVersion)),
         Write<CheckTxnStatusRequest>("kv_check_txn_status", m => (m.PrimaryKey, m.LockTs)),
         Write<CheckSecondaryLocksRequest>("kv_check_secondary_locks", m => (m.Keys.FirstOrDefault(), m.StartVersion)),

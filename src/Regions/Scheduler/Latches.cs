@@ -20,6 +20,10 @@ internal sealed class Latches<T>
 
     public bool IsHeld(ByteString key) => _queues.ContainsKey(key);
 
+    /// <summary>Returns the owners that hold a key or wait for it.</summary>
+    public IEnumerable<T> OwnersOf(ByteString key) =>
+        _queues.TryGetValue(key, out var queue) ? queue.Select(holder => holder.Owner) : [];
+
     public bool IsHeld(LatchRange range) => _holders.Values.Any(holder => holder.Overlaps(range));
 
     /// <param name="keys">Ascending and without duplicates.</param>

@@ -99,9 +99,15 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
     {
         request.Timeline?.Enter(RequestStage.Latch);
         _timestamps.NoteRead(request.ReadTs);
+        request.KeyChooser?.Choose(_latched.Keys.Take(IKeyChooser.MaxCompetitors).Count(ChoosesKeys), IsTaken);
         if (_latches.Acquire(request, request.Keys, isNext: isNext))
             Read(request);
     }
+
+    private static bool ChoosesKeys(RegionRequest request) => request is LatchedRequest { KeyChooser: not null };
+
+    private bool IsTaken(ByteString key) =>
+        _memoryLocks.In(region.Term).ContainsKey(key) || _latches.OwnersOf(key).Any(ChoosesKeys);
 
     private void Read(LatchedRequest request)
     {

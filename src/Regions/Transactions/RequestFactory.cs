@@ -251,6 +251,8 @@ internal sealed class RequestFactory(
         keys.CheckMode()
         ?? message switch
         {
+            LockAvailableRequest m => keys.CheckRange(m.StartKey, m.EndKey)
+                ?? keys.CheckOutsideOfKeyspaces(m.StartKey, m.EndKey),
             PrepareFlashbackToVersionRequest m => keys.CheckOutsideOfKeyspaces(m.StartKey, m.EndKey),
             FlashbackToVersionRequest m => keys.CheckOutsideOfKeyspaces(m.StartKey, m.EndKey),
             _ => null,
@@ -301,6 +303,7 @@ internal sealed class RequestFactory(
         {
             (PrewriteRequest m, _) => Math.Max(m.StartVersion, Math.Max(m.ForUpdateTs, m.MinCommitTs)),
             (PessimisticLockRequest m, _) => Math.Max(m.StartVersion, Math.Max(m.ForUpdateTs, m.MinCommitTs)),
+            (LockAvailableRequest m, _) => Math.Max(m.StartVersion, m.ForUpdateTs),
             (CommitRequest m, _) => m.CommitVersion,
             (ImportRowsRequest m, _) => m.CommitTs,
             (FenceRegionRequest m, _) => m.Fence.ImportId,

@@ -35,6 +35,28 @@ internal sealed partial class MvccReader(
     /// <summary>Locks that are known without reading the snapshot; null if none.</summary>
     public KnownLocks? KnownLocks { get; init; }
 
+    /// <summary>The region's ranges without values; null if unknown.</summary>
+    public EmptyRangeCache? Cleared { get; init; }
+
+    /// <summary>Starts a forward scan of [start, end) in a region, without values. The caller disposes of it.</summary>
+    public SnapshotScanner ScanKeys(
+        ReadView view,
+        ulong regionId,
+        ByteString start,
+        ByteString end,
+        uint expectedKeys
+    ) =>
+        new(
+            snapshot,
+            view,
+            start.Span,
+            end.Span,
+            keysOnly: true,
+            expectedKeys: expectedKeys,
+            cleared: Cleared,
+            appliedIndex: snapshot.ReadApplyState(regionId)?.AppliedIndex ?? 0
+        );
+
     public LockRecord? ReadLock(ReadOnlySpan<byte> key)
     {
         if (memoryLocks is { Count: > 0 } && memoryLocks.TryGetValue(ByteString.CopyFrom(key), out var held))

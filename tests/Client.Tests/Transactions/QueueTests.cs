@@ -48,7 +48,7 @@ public sealed class QueueTests
         });
 
     [Fact]
-    public void Keys_that_are_locked_or_have_changed_are_skipped_without_a_try_for_each_lock() =>
+    public void Keys_that_are_locked_or_have_changed_are_skipped_with_one_request_for_each_region() =>
         _time.Run(async () =>
         {
             var other = await BeginAsync();
@@ -59,7 +59,7 @@ public sealed class QueueTests
             _cluster.KvRequests.Clear();
 
             Assert.Equal(["72", "73"], (await transaction.LockAvailableAsync(_jobs, 2)).Select(job => job.ValueString));
-            Assert.Equal(3, _cluster.KvRequests.Count(sent => sent.Request is PessimisticLockRequest));
+            Assert.Equal(2, _cluster.KvRequests.Count);
             Assert.Equal("job/74", (await transaction.LockAvailableAsync(_jobs)).Single().KeyString);
             Assert.Empty(await transaction.LockAvailableAsync(new KeyRange("job/", "job/75")));
             await transaction.CommitAsync();
@@ -85,12 +85,108 @@ public sealed class QueueTests
         });
 
     [Fact]
+    public void Jobs_of_a_slow_worker_stay_locked_beyond_their_ttl() =>
+        _time.Run(async () =>
+        {
+            var slow = await BeginAsync();
+            await slow.LockAvailableAsync(_jobs, limit: 60);
+            Assert.Equal("job/00", slow.PrimaryKey.S());
+            await Task.Delay(TimeSpan.FromSeconds(45), _time);
+            Assert.Equal("job/60", await ClaimAsync(await BeginAsync()));
+            Assert.Equal(61, _cluster.LockCount);
+            await slow.CommitAsync();
+        });
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Job_is_available_before_the_second_phase_of_its_commit(bool twoPhases) =>
+        _time.Run(async () =>
+        {
+            _cluster.TwoPhasesOnly = twoPhases;
+            var link = new FlakyLink(_cluster) { Pause = sent => TimeSpan.FromSeconds(sent is CommitRequest ? 1 : 0) };
+            var producer = await BeginAsync(link);
+            await producer.PutAsync("order", "");
+            await producer.PutAsync("job/0", "new");
+            await producer.CommitAsync();
+            Assert.Equal("job/0", await ClaimAsync(await BeginAsync()));
+        });
+
+    [Fact]
+    public void Lost_responses_leave_no_extra_locks() =>
+        _time.Run(async () =>
+        {
+            var requests = 0;
+            var link = new FlakyLink(_cluster)
+            {
+                LosesAnswer = sent => sent is LockAvailableRequest && ++requests % 3 > 0,
+            };
+            var transaction = await BeginAsync(link);
+            Assert.Equal("job/00", await ClaimAsync(transaction));
+            Assert.Equal("job/01", await ClaimAsync(transaction));
+            Assert.Equal(2, _cluster.LockCount);
+            await transaction.CommitAsync();
+        });
+
+    [Fact]
+    public void Lock_of_a_late_request_ends_with_its_transaction() =>
+        _time.Run(async () =>
+        {
+            IRegionRequest? first = null;
+            var link = new FlakyLink(_cluster) { LosesAnswer = sent => ReferenceEquals(first ??= sent, sent) };
+            var transaction = await BeginAsync(link);
+            await ClaimAsync(transaction);
+            _cluster.Handle(_cluster.Addresses[(int)first!.Context.Peer.StoreId - 1], first);
+            Assert.Equal(2, _cluster.LockCount);
+            await transaction.CommitAsync();
+            await Task.Delay(TimeSpan.FromSeconds(1), _time);
+            Assert.Equal(0, _cluster.LockCount);
+        });
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Call_that_ends_before_its_response_leaves_no_lock(bool rollsBack) =>
+        _time.Run(async () =>
+        {
+            var transaction = await BeginAsync(new FlakyLink(_cluster) { Pause = _ => TimeSpan.FromMilliseconds(100) });
+            await ClaimAsync(transaction);
+            using var cancellation = new CancellationTokenSource();
+            var claim = transaction.LockAvailableAsync(_jobs, limit: 3, cancellation.Token);
+            if (rollsBack)
+                transaction.RollBack();
+            else
+                cancellation.Cancel();
+            await Assert.ThrowsAnyAsync<SystemException>(() => claim);
+            await Task.Delay(TimeSpan.FromSeconds(1), _time);
+            Assert.Equal(rollsBack ? 0 : 1, _cluster.LockCount);
+        });
+
+    [Fact]
+    public void Job_whose_lock_was_lost_is_not_returned_twice() =>
+        _time.Run(async () =>
+        {
+            var transaction = await BeginAsync();
+            await transaction.DeleteAsync(await ClaimAsync(transaction));
+            _cluster.LoseMemoryLocks();
+            Assert.Equal("job/01", await ClaimAsync(transaction));
+            await transaction.CommitAsync();
+            Assert.Null(_cluster.TxnValue("job/00"));
+        });
+
+    [Fact]
     public async Task Optimistic_transaction_is_told_that_it_cannot_skip_locks()
     {
         var transaction = await (await _cluster.ConnectAsync()).Transactions.BeginAsync();
         var refusal = await Assert.ThrowsAsync<InvalidRequestException>(() => transaction.LockAvailableAsync(_jobs));
         Assert.Contains("Pessimistic", refusal.Message);
     }
+
+    private static async Task<string> ClaimAsync(ITransaction transaction) =>
+        Assert.Single(await transaction.LockAvailableAsync(_jobs)).KeyString;
+
+    private static Task<ITransaction> BeginAsync(FlakyLink link) =>
+        link.Client.Transactions.BeginAsync(new TransactionOptions { Pessimistic = true });
 
     private async Task<ITransaction> BeginAsync() =>
         await (await _cluster.ConnectAsync()).Transactions.BeginAsync(new TransactionOptions { Pessimistic = true });

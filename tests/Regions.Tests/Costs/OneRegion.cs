@@ -41,7 +41,13 @@ internal sealed class OneRegion : IResponder
 
     public IRegionResponse? Response { get; private set; }
 
-    public void Respond(IMessage response) => Response = (IRegionResponse)response;
+    public System.Action<IMessage>? OnResponse { get; set; }
+
+    public void Respond(IMessage response)
+    {
+        Response = (IRegionResponse)response;
+        OnResponse?.Invoke(response);
+    }
 
     public RegionRequest? Create(IRegionRequest message, TimeSpan deadline)
     {

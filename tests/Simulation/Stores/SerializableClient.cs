@@ -20,6 +20,7 @@ internal sealed class SerializableClient : TransactionClient
         "serializable: a check passed",
         "serializable: a commit was pushed",
         "serializable: gets without a timestamp",
+        "serializable: claimed keys",
         "serializable: optimistic commits",
         "serializable: pessimistic commits",
     ];
@@ -87,6 +88,8 @@ internal sealed class SerializableClient : TransactionClient
         {
             using var transaction = await _client.BeginAsync(new TransactionOptions { Pessimistic = isPessimistic });
             run = new Run(this, transaction);
+            if (isPessimistic && World.Chance(0.5))
+                await run.ClaimAsync();
             await run.WorkAsync();
             await run.CommitAsync();
             World.Coverage.Count($"serializable: {(isPessimistic ? "pessimistic" : "optimistic")} commits");
@@ -142,9 +145,24 @@ internal sealed class SerializableClient : TransactionClient
             for (var reads = _world.Pick([0, 1, 1, 2, 3]); reads > 0; reads--)
                 await (_world.Chance(0.2) ? ReadAndRollBackAsync() : ReadAsync());
             for (var writes = _world.Pick([1, 1, 2, 3]); writes > 0; writes--)
-                await WriteAsync();
+                await WriteAsync(AnyKey);
             if (_world.Chance(0.2))
                 await ReadAsync();
+        }
+
+        /// <summary>
+        /// Treats values as jobs, and completes some by overwriting or deleting them. No serial order explains a job
+        /// that is completed twice.
+        /// </summary>
+        public async Task ClaimAsync()
+        {
+            var range = new TiKvActors.Client.KeyRange(AnyKey, _keys[^1] + "~");
+            foreach (var job in await transaction.LockAvailableAsync(range, limit: _world.Pick([1, 1, 3])))
+            {
+                _world.Coverage.Count("serializable: claimed keys");
+                Note(job.KeyString, job.ValueString);
+                await WriteAsync(job.KeyString);
+            }
         }
 
         public async Task CommitAsync()
@@ -171,7 +189,7 @@ internal sealed class SerializableClient : TransactionClient
             var savepoint = transaction.SetSavepoint();
             var writes = new Dictionary<string, string?>(_writes);
             await ReadAsync();
-            await WriteAsync();
+            await WriteAsync(AnyKey);
             transaction.RollBackTo(savepoint);
             _writes = writes;
         }
@@ -213,9 +231,8 @@ internal sealed class SerializableClient : TransactionClient
                 Note(key, Text(pairs.Find(pair => pair.KeyString == key).Value));
         }
 
-        private async Task WriteAsync()
+        private async Task WriteAsync(string key)
         {
-            var key = AnyKey;
             var value = _world.Chance(0.3) ? null : $"{client._number}.{++client._written}";
             await (value is null ? transaction.DeleteAsync(key) : transaction.PutAsync(key, value));
             _writes[key] = value;

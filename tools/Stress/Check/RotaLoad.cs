@@ -20,9 +20,38 @@ internal sealed class RotaLoad(CallRecorder recorder, Random random, int shifts,
         var began = HistoryWriter.Now;
         await using var transaction = await client.BeginAsync(options);
         var (keys, found) = await ScanAsync(transaction);
+        var changed = Enumerable.Range(0, random.Next(3)).Select(_ => random.Next(keys.Count)).Distinct();
+        await HandOverAsync(transaction, began, keys, found, changed);
+    }
 
+    /// <summary>
+    /// Treats the rows as a queue of jobs, and hands over the first shifts that aren't locked. A job that is completed
+    /// twice is a lost update of its shift, and one that vanishes is a stale read.
+    /// </summary>
+    public async Task ClaimAsync(ITransactionClient client)
+    {
+        var began = HistoryWriter.Now;
+        await using var transaction = await client.BeginAsync(new TransactionOptions { Pessimistic = true });
+        var range = new KeyRange(Key(random.Next(shifts)), Key(shifts));
+        var jobs = await transaction.LockAvailableAsync(range, limit: random.Next(1, 4));
+        var rows = jobs.Select(job => job.KeyString.Split('/')).ToList();
+        var keys = rows.ConvertAll(row => row[0]);
+        var found = rows.ConvertAll<string?>(row => row[1]);
+        if (rows.Count > 0)
+            await HandOverAsync(transaction, began, keys, found, Enumerable.Range(0, rows.Count));
+    }
+
+    /// <param name="changed">The positions of the shifts that get a new version.</param>
+    private async Task HandOverAsync(
+        ITransaction transaction,
+        long began,
+        List<string> keys,
+        List<string?> found,
+        IEnumerable<int> changed
+    )
+    {
         var written = new string?[keys.Count];
-        foreach (var i in Enumerable.Range(0, random.Next(3)).Select(_ => random.Next(keys.Count)).Distinct())
+        foreach (var i in changed)
         {
             written[i] = newId();
             if (found[i] is { } version)

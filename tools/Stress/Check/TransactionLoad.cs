@@ -56,6 +56,7 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
                         0 => AuditAsync(TimeSpan.Zero),
                         1 => AuditAsync(TimeSpan.FromMilliseconds(random.Next(1, 5_000))),
                         < 6 => rota.RunAsync(client, TransactionIsolation.Serializable),
+                        6 => rota.ClaimAsync(client),
                         < 12 => TransferAsync(),
                         _ => GetAsync(),
                     }

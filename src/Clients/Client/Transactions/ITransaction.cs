@@ -113,7 +113,7 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     /// <param name="limit">The maximum number of keys to lock.</param>
     /// <returns>The locked keys with their values, in key order; empty if no key is available.</returns>
     /// <exception cref="InvalidRequestException">
-    /// The transaction is not pessimistic, the range is inverted, or the limit is not positive.
+    /// The transaction is not pessimistic, the range is inverted, the limit is not positive, or the cluster is TiKV.
     /// </exception>
     Task<IReadOnlyList<Pair>> LockAvailableAsync(
         KeyRange range,

@@ -74,6 +74,29 @@ internal sealed class LockResolver
         return inTheWay;
     }
 
+    /// <summary>
+    /// Handles the locks that a search for available keys has found. Removes those of decided transactions, and adds
+    /// the others to <paramref name="skipped"/>. Like a read, it waits for a put that may be in the snapshot.
+    /// </summary>
+    public async Task ResolveOrSkipAsync(Call call, IReadOnlyList<LockInfo> locks, ulong readTs, BypassedLocks skipped)
+    {
+        NoteLock(call, locks[0]);
+        var now = await _cluster.ApproximateNowAsync(call.ForAuxiliaryRequests()).ConfigureAwait(false);
+        var puts = new List<LockInfo>();
+        foreach (
+            var alive in await _transactions.ClearAsync(new Requests(_cluster, call), locks, now).ConfigureAwait(false)
+        )
+        {
+            if (alive.LockType == Op.Put)
+                puts.Add(alive);
+            else
+                skipped.Add(alive.LockVersion, new TxnStatus(TxnState.Open), readTs);
+        }
+
+        if (puts.Count > 0)
+            await ResolveForReadAsync(call, puts, readTs, skipped).ConfigureAwait(false);
+    }
+
     /// <summary>Waits until a transaction no longer locks a key. Removes the lock if it expires.</summary>
     public async Task WaitForReleaseAsync(Call call, LockInfo met)
     {

@@ -5,8 +5,8 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// Takes the locks of a pessimistic transaction, keeps them alive, and releases them. Only one <see cref="TakeAsync"/>
-/// may run at a time. <see cref="ReleaseAll"/> may be called meanwhile, on any thread. Compare client-go's
+/// Takes the locks of a pessimistic transaction, keeps them alive, and releases them. Only one call may take locks
+/// at a time. <see cref="ReleaseAll"/> may be called meanwhile, on any thread. Compare client-go's
 /// txnkv/transaction/pessimistic.go.
 /// </summary>
 /// <remarks>
@@ -23,6 +23,9 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, Action
 
     /// <summary>The keys that may be locked, and whose release has not started.</summary>
     private readonly HashSet<ByteString> _requested = [];
+
+    /// <summary>The ranges of failed requests for available keys. Such a request may still arrive late.</summary>
+    private readonly HashSet<ReadRange> _failedRanges = [];
     private CancellationTokenRegistration _releaseOnClose;
     private HeartBeat? _heartBeat;
 
@@ -80,23 +83,77 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, Action
         }
     }
 
+    /// <summary>Takes the locks that a store chooses. If that fails, they are released in the background.</summary>
+    /// <param name="check">Throws if the transaction cannot have these keys.</param>
+    /// <inheritdoc cref="TakeAsync" path="/exception"/>
+    public async Task<LockedPage> TakeAvailableAsync(
+        LockAvailableCall search,
+        Action<List<ByteString>> check,
+        CancellationToken cancellation
+    )
+    {
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation, _end.Token, cluster.Closing);
+        var call = cluster.Start("locking available keys", RetrySafety.Lock, stop.Token);
+        await call.WaitAsync(_released).ConfigureAwait(false);
+        var locking = search.RunAsync(call, RecoverAsync);
+        try
+        {
+            await call.WaitAsync(locking).ConfigureAwait(false);
+            var page = await locking.ConfigureAwait(false);
+            var keys = page.Pairs.Select(pair => pair.Key).ToList();
+            check(keys);
+            // If the transaction has another primary key, its heartbeats are already running.
+            if (keys.Count > 0)
+                Request(keys, primary: keys[0]).SetResult();
+            return page;
+        }
+        catch
+        {
+            cluster.Background.Run(() => _released = AbandonAsync());
+            throw;
+        }
+
+        Task RecoverAsync(ReadRange range)
+        {
+            lock (_gate)
+                _failedRanges.Add(range);
+            return ReleaseStraysAsync(range);
+        }
+
+        async Task AbandonAsync()
+        {
+            await ((Task)locking).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (search.Requested is { } range)
+                await RecoverAsync(range).ConfigureAwait(false);
+        }
+    }
+
     /// <summary>Releases all locks in the background, and lets no call take another one.</summary>
     public void ReleaseAll()
     {
         _end.Cancel();
         Release(_requested);
+        Forget();
     }
 
-    /// <summary>Stops the heartbeats after a commit, which has taken care of the locks.</summary>
+    /// <summary>Cleans up after a commit or a rollback, which has taken care of the known locks.</summary>
     public void Forget()
     {
         lock (_gate)
         {
             _requested.Clear();
-            _releaseOnClose.Unregister();
-            _heartBeat?.Dispose();
-            _heartBeat = null;
+            StopHeartBeat();
+            foreach (var range in _failedRanges)
+                cluster.Background.Run(() => ReleaseStraysAsync(range));
+            _failedRanges.Clear();
         }
+    }
+
+    private void StopHeartBeat()
+    {
+        _releaseOnClose.Unregister();
+        _heartBeat?.Dispose();
+        _heartBeat = null;
     }
 
     /// <summary>Records keys before they are sent to a store.</summary>
@@ -123,7 +180,7 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, Action
             var items = BatchKey.Of(keys.Where(_requested.Contains));
             _requested.ExceptWith(items.Select(item => item.RequestKey));
             if (_requested.Count == 0)
-                Forget();
+                StopHeartBeat();
             if (items.Count > 0)
                 cluster.Background.Run(() => _released = ReleaseAsync(items, _answered));
             _answered = Task.CompletedTask;
@@ -140,6 +197,16 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, Action
         }
 
         await SendReleaseAsync(items).ConfigureAwait(false);
+    }
+
+    /// <summary>Releases the transaction's pessimistic locks in a range, except those that it knows of.</summary>
+    private async Task ReleaseStraysAsync(ReadRange range)
+    {
+        var call = cluster.Start("looking for stray locks", RetrySafety.Read, CancellationToken.None);
+        var locks = await cluster.Locks.FindAsync(call, startTs, range.Start, range.End).ConfigureAwait(false);
+        lock (_gate)
+            locks.RemoveAll(held => held.LockType != Op.PessimisticLock || _requested.Contains(held.Key));
+        await SendReleaseAsync(BatchKey.Of(locks.Select(held => held.Key))).ConfigureAwait(false);
     }
 
     private Task SendReleaseAsync(IReadOnlyList<BatchKey> items) =>

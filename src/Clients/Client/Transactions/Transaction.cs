@@ -216,17 +216,22 @@ internal sealed class Transaction : ITransaction
             throw new InvalidRequestException(
                 "only a pessimistic transaction can skip locked keys: set TransactionOptions.Pessimistic"
             );
+        if (_cluster.IsTikv)
+            throw new InvalidRequestException("TiKV cannot skip locked keys: use LockAsync without a wait");
         using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
         // This does not count as a read of the snapshot: it returns only keys that it has locked.
         await _snapshot.RefreshIfUnreadAsync(cancellationToken).ConfigureAwait(false);
         var locked = new List<Pair>();
-        var candidates = UnlockedKeyScanner.FindAsync(_cluster, _snapshot.Current, range, cancellationToken);
-        await foreach (var requestKey in candidates.ConfigureAwait(false))
+        ReadRange? rest = new(
+            _cluster.Keys.ToRequestStart(range.Start.Span),
+            _cluster.Keys.ToRequestEnd(range.End.Span)
+        );
+        while (rest is not null && locked.Count < limit)
         {
-            if (await TryLockAsync(requestKey, cancellationToken).ConfigureAwait(false) is { } value)
-                locked.Add(new Pair(_cluster.Keys.ToUserKey(requestKey).ToArray(), value.ToByteArray()));
-            if (locked.Count == limit)
-                break;
+            var page = await LockPageAsync(rest.Value, limit - locked.Count, cancellationToken).ConfigureAwait(false);
+            foreach (var pair in page.Pairs)
+                locked.Add(new Pair(_cluster.Keys.ToUserKey(pair.Key).ToArray(), pair.Value.ToByteArray()));
+            rest = page.Rest;
         }
 
         ThrowIfEnded();
@@ -539,9 +544,51 @@ internal sealed class Transaction : ITransaction
             wanted = _writes.FindUnlocked(requestKeys).ConvertAll(key => new KeyToLock(key, mustBeUnchanged(key)));
         if (wanted.Count == 0)
             return;
+        var primary = _writes.Primary ?? wanted[0].Key;
+        var taken = await TakeLocksAsync(
+                () => _locks!.TakeAsync(wanted, primary, ReadTimestamp, wait, cancellationToken),
+                wanted.Count,
+                cancellationToken
+            )
+            .ConfigureAwait(false);
+        using (EnterIfOpen())
+        {
+            for (var i = 0; i < taken.Length; i++)
+                _writes.Lock(wanted[i].Key, taken[i]);
+        }
+    }
+
+    /// <summary>Locks available keys at the start of a range. The caller must be first in the call queue.</summary>
+    private async Task<LockedPage> LockPageAsync(ReadRange range, int limit, CancellationToken cancellationToken)
+    {
+        var search = new LockAvailableCall(_cluster, StartTimestamp, ReadTimestamp, _writes.Primary, range, limit);
+        var page = await TakeLocksAsync(
+                () => _locks!.TakeAvailableAsync(search, CheckLimits, cancellationToken),
+                limit,
+                cancellationToken
+            )
+            .ConfigureAwait(false);
+        using (EnterIfOpen())
+        {
+            // A store that has lost one of this transaction's locks offers the key again.
+            var added = page.Pairs.Where(pair => _writes.Find(pair.Key) is null).ToList();
+            foreach (var pair in added)
+                _writes.Lock(pair.Key, new AcquiredLock(pair.Value, ReadTimestamp));
+            return page with { Pairs = added };
+        }
+
+        void CheckLimits(List<ByteString> requestKeys)
+        {
+            using (EnterIfOpen())
+                _writes.FindUnlocked(requestKeys);
+        }
+    }
+
+    private async Task<T> TakeLocksAsync<T>(Func<Task<T>> take, int keys, CancellationToken cancellationToken)
+    {
         try
         {
-            await TakeLocksAsync(wanted, wait, cancellationToken).ConfigureAwait(false);
+            return await _cluster.Telemetry.ObserveAsync("txn.lock", take, keys).ConfigureAwait(false);
         }
         catch (TxnRetryableException e)
         {
@@ -550,64 +597,11 @@ internal sealed class Transaction : ITransaction
             Abort(e);
             throw;
         }
-    }
-
-    /// <summary>
-    /// Locks a key unless it is locked, or has changed since the snapshot. The caller must be first in the call queue.
-    /// </summary>
-    /// <returns>The value; null if the key is skipped.</returns>
-    private async Task<ByteString?> TryLockAsync(ByteString requestKey, CancellationToken cancellationToken)
-    {
-        using (EnterIfOpen())
-        {
-            if (_writes.FindUnlocked([requestKey]).Count == 0)
-                return null;
-        }
-
-        try
-        {
-            KeyToLock wanted = new(requestKey, MustBeUnchanged: true);
-            await TakeLocksAsync([wanted], wait: TimeSpan.Zero, cancellationToken).ConfigureAwait(false);
-        }
-        catch (TikvException e) when (e is LockTimeoutException or WriteConflictException)
-        {
-            return null;
-        }
-        catch (TxnRetryableException e)
-        {
-            Abort(e);
-            throw;
-        }
-
-        using (EnterIfOpen())
-            return _writes.Find(requestKey)!.KnownValue;
-    }
-
-    private async Task TakeLocksAsync(List<KeyToLock> wanted, TimeSpan? wait, CancellationToken cancellationToken)
-    {
-        AcquiredLock[] taken;
-        try
-        {
-            var primary = _writes.Primary ?? wanted[0].Key;
-            taken = await _cluster
-                .Telemetry.ObserveAsync(
-                    "txn.lock",
-                    () => _locks!.TakeAsync(wanted, primary, ReadTimestamp, wait, cancellationToken),
-                    wanted.Count
-                )
-                .ConfigureAwait(false);
-        }
         catch (OperationCanceledException)
         {
             cancellationToken.ThrowIfCancellationRequested();
             ThrowIfEnded();
             throw new ObjectDisposedException(null, "locking failed: the client is closed");
-        }
-
-        using (EnterIfOpen())
-        {
-            for (var i = 0; i < taken.Length; i++)
-                _writes.Lock(wanted[i].Key, taken[i]);
         }
     }
 

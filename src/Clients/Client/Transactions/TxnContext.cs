@@ -54,6 +54,9 @@ internal sealed class TxnContext
 
     public Func<double> NextRandom => _connection.Environment.NextRandom;
 
+    /// <inheritdoc cref="PdClient.IsTikv"/>
+    public bool IsTikv => _connection.Pd.IsTikv;
+
     /// <summary>Cancelled when the client is disposed of.</summary>
     public CancellationToken Closing => _closing.Token;
 
@@ -62,7 +65,7 @@ internal sealed class TxnContext
         (options?.Isolation ?? Options.Isolation) switch
         {
             TransactionIsolation.Snapshot => false,
-            TransactionIsolation.Serializable when _connection.Pd.IsTikv => throw new InvalidRequestException(
+            TransactionIsolation.Serializable when IsTikv => throw new InvalidRequestException(
                 "TiKV has no serializable transactions: use snapshot isolation, or a cluster of TiKvActors"
             ),
             TransactionIsolation.Serializable => true,

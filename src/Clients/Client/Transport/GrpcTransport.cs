@@ -151,6 +151,7 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
                     or RawChecksumRequest
                     or ScanRequest
                     or ScanLockRequest
+                    or LockAvailableRequest
                     or MvccGetByStartTsRequest
                     or Protocol.IBulkRequest => _scans,
                     // A lock request stays unanswered until the lock is free. The commit that frees the lock must not

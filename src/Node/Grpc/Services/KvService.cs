@@ -113,6 +113,11 @@ internal sealed class KvService(ActorBridge actors, StoreCallLimits rules, NodeA
     public override Task<CheckReadsResponse> KvCheckReads(CheckReadsRequest request, ServerCallContext context) =>
         AskAsync<CheckReadsResponse>(request, context);
 
+    public override Task<LockAvailableResponse> KvLockAvailable(
+        LockAvailableRequest request,
+        ServerCallContext context
+    ) => AskAsync<LockAvailableResponse>(request, context);
+
     public override Task<ScanLockResponse> KvScanLock(ScanLockRequest request, ServerCallContext context) =>
         AskAsync<ScanLockResponse>(request, context);
 

@@ -217,6 +217,8 @@ internal sealed class PeerDriver
                 read.Request.Cleared = _cleared;
                 read.Request.Load = _load;
             }
+            foreach (var decision in output.Decisions)
+                decision.Request.Cleared = _cleared;
             _workers.Read(output.Reads, output.Decisions);
         }
 

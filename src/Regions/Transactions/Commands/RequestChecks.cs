@@ -23,6 +23,7 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
             BatchRollbackRequest m => CheckStart(m.StartVersion) ?? CheckKeys(m.Keys),
             CleanupRequest m => CheckStart(m.StartVersion) ?? checkEntry(m.Key, 0),
             PessimisticLockRequest m => Check(m),
+            LockAvailableRequest m => Check(m),
             PessimisticRollbackRequest m => CheckStart(m.StartVersion) ?? CheckEach(m.Keys),
             TxnHeartBeatRequest m => CheckStart(m.StartVersion)
                 ?? checkEntry(m.PrimaryLock, 0)
@@ -132,6 +133,17 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
         }
 
         return CheckSize(request.Mutations, request.PrimaryLock);
+    }
+
+    private string? Check(LockAvailableRequest request)
+    {
+        if (request.ForUpdateTs is 0 or ulong.MaxValue)
+            return $"for_update_ts {request.ForUpdateTs} is not a valid timestamp";
+        if (request.Limit == 0)
+            return "the limit is 0: request at least one key";
+        return CheckStart(request.StartVersion)
+            ?? CheckTtl(request.LockTtl)
+            ?? (request.PrimaryLock.IsEmpty ? null : checkEntry(request.PrimaryLock, 0));
     }
 
     private string? Check(ResolveLockRequest request)

@@ -13,6 +13,7 @@ internal static class TxnCommandFactory
         Of<BatchRollbackRequest>(m => new BatchRollback(m)),
         Of<CleanupRequest>(m => new Cleanup(m)),
         Of<PessimisticLockRequest>(m => new PessimisticLock(m)),
+        Of<LockAvailableRequest>(m => new FindAvailableKeys(m, m.StartKey)),
         Of<PessimisticRollbackRequest>(m => new PessimisticRollback(m)),
         Of<TxnHeartBeatRequest>(m => new TxnHeartBeat(m)),
         Of<CheckTxnStatusRequest>(m => new CheckTxnStatus(m)),

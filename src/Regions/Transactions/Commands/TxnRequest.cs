@@ -21,6 +21,8 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 
     public override IReadOnlyList<ByteString> Keys => _command.Keys;
 
+    public override IKeyChooser? KeyChooser => _command as IKeyChooser;
+
     // Only commands write transactional rows. Deletes of whole ranges ignore transactions.
     public override bool MayConflictWithBlindWrites => false;
 
@@ -29,12 +31,14 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
     // GC isn't quick even for a few keys: each can have any number of versions. Values can have megabytes.
     public override bool CanRunInline =>
         base.CanRunInline
-        && message is not (GCRequest or PessimisticLockRequest { ReturnValues: true, Mutations.Count: > 1 });
+        && message is not (GCRequest or PessimisticLockRequest { ReturnValues: true, Mutations.Count: > 1 })
+        && _command is not LockAvailableKeys { Keys.Count: > 1 };
 
     public override bool IsScan =>
         base.IsScan || message is GCRequest or PessimisticLockRequest { Mutations.Count: > MaxPointKeys };
 
-    public override bool AddsData => message is PrewriteRequest or PessimisticLockRequest or FlashbackToVersionRequest;
+    public override bool AddsData =>
+        message is PrewriteRequest or PessimisticLockRequest or LockAvailableRequest or FlashbackToVersionRequest;
 
     public override int AddedBytes =>
         message is PrewriteRequest prewrite
@@ -62,6 +66,7 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
             Bounds = Keys.Count > 0 ? (Keys[0], Keys[^1]) : null,
             RecentWriteFilter = RecentWriteFilter,
             KnownLocks = KnownLocks,
+            Cleared = Cleared,
         };
         scope.DiscardRows();
         _command.Scope = scope;

@@ -1,0 +1,77 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client.Transactions;
+
+/// <param name="Pairs">The request keys that were locked, in ascending order, and their values.</param>
+/// <param name="Rest">The part of the range that has not been searched; null if none.</param>
+internal sealed record LockedPage(IReadOnlyList<KvPair> Pairs, ReadRange? Rest);
+
+/// <summary>Lets the first region of a range lock some of its available keys.</summary>
+/// <param name="readTs">The timestamp of the transaction's snapshot.</param>
+/// <param name="primary">Null if the first key that is locked becomes the primary key.</param>
+internal sealed class LockAvailableCall(
+    TxnContext cluster,
+    ulong startTs,
+    ulong readTs,
+    ByteString? primary,
+    ReadRange range,
+    int limit
+)
+{
+    private readonly BypassedLocks _alive = new();
+
+    /// <summary>The range of the last request, in which it may have taken locks; null before the first.</summary>
+    public ReadRange? Requested { get; private set; }
+
+    /// <param name="releaseStrays">Releases the locks that a failed request may have taken in its range.</param>
+    public async Task<LockedPage> RunAsync(Call call, Func<ReadRange, Task> releaseStrays)
+    {
+        var start = range.Start;
+        while (true)
+        {
+            var now = await cluster.ApproximateNowAsync(call.ForAuxiliaryRequests()).ConfigureAwait(false);
+            var region = await cluster.Router.LocateAsync(call, start).ConfigureAwait(false);
+            var part = new ReadRange(start, KeyRanges.MinEnd(range.End, region.End));
+            Requested = part;
+            var response = await cluster
+                .Router.TryAsync<LockAvailableResponse>(call, region, () => Request(part, now))
+                .ConfigureAwait(false);
+            if (response is null)
+            {
+                await releaseStrays(part).ConfigureAwait(false);
+                continue;
+            }
+
+            start = response.ResumeKey.IsEmpty ? part.End : response.ResumeKey;
+            if (response.Errors.Count == 0)
+            {
+                var isDone = start.IsEmpty || KeyRanges.IsBelow(range.End, start);
+                return new LockedPage(response.Pairs, isDone ? null : new ReadRange(start, range.End));
+            }
+
+            var met = KeyErrorConverter.LocksIn(response.Errors, call, cluster.Keys);
+            await cluster.Locks.ResolveOrSkipAsync(call, met, readTs, _alive).ConfigureAwait(false);
+        }
+    }
+
+    private LockAvailableRequest Request(ReadRange part, ulong now)
+    {
+        var context = cluster.Router.NewContext();
+        _alive.AddTo(context);
+        return new LockAvailableRequest
+        {
+            Context = context,
+            StartKey = part.Start,
+            EndKey = part.End,
+            Limit = (uint)limit,
+            PrimaryLock = primary ?? ByteString.Empty,
+            StartVersion = startTs,
+            ForUpdateTs = readTs,
+            LockTtl = cluster.LockTtl(startTs, cluster.Options.LockTtl),
+            CurrentTs = now,
+        };
+    }
+}
