@@ -125,6 +125,9 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// <summary>The size and the number of rows of the response; 0 if none.</summary>
     public virtual (int Bytes, int Rows) Sent => default;
 
+    /// <summary>Set by the peer: its applied index. The snapshot that the request reads may be ahead of it.</summary>
+    public ulong AppliedIndex { get; set; }
+
     /// <summary>True if the request reads only data that was committed at or below <see cref="ReadTs"/>.</summary>
     public virtual bool IsOfSnapshot => false;
 

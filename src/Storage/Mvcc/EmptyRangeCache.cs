@@ -121,7 +121,7 @@ internal sealed class EmptyRangeCache(int minKeys = 64)
     /// saves the time to pass the deleted ones.
     /// </summary>
     /// <param name="appliedIndex">
-    /// The region's applied index in the snapshot. The snapshot must have been taken before this call.
+    /// The region's applied index in the snapshot, or a lower one. The snapshot must have been taken before this call.
     /// </param>
     public bool HasNoLocks(ulong appliedIndex) => Volatile.Read(ref _locklessSince) <= appliedIndex;
 
@@ -149,7 +149,7 @@ internal sealed class EmptyRangeCache(int minKeys = 64)
     /// Starts to record a range, when a scan has passed keys without a value. The scan must call <see cref="End"/>
     /// later.
     /// </summary>
-    /// <param name="appliedIndex">The region's applied index in the scan's snapshot.</param>
+    /// <param name="appliedIndex">The region's applied index in the scan's snapshot, or a lower one.</param>
     /// <returns>Null if there were too many writes since the snapshot.</returns>
     internal Search? Begin(ReadOnlySpan<byte> start, ulong appliedIndex)
     {

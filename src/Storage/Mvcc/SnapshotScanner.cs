@@ -67,7 +67,7 @@ internal sealed class SnapshotScanner : IDisposable
     /// </param>
     /// <param name="cleared">The region's ranges without values; null if unknown.</param>
     /// <param name="appliedIndex">
-    /// The region's applied index in the snapshot. Only used with <paramref name="cleared"/>.
+    /// The region's applied index in the snapshot, or a lower one. Only used with <paramref name="cleared"/>.
     /// </param>
     public SnapshotScanner(
         IDataSnapshot snapshot,

@@ -215,6 +215,7 @@ internal sealed class PeerDriver
             foreach (var read in output.Reads)
             {
                 read.Request.Cleared = _cleared;
+                read.Request.AppliedIndex = _peer.Replica.AppliedIndex;
                 read.Request.Load = _load;
             }
             foreach (var decision in output.Decisions)

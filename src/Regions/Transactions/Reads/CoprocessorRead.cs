@@ -158,7 +158,7 @@ internal sealed class CoprocessorRead : SnapshotRead
             var outcome =
                 _handler is null && !TryStart(clock)
                     ? Outcome.Failed
-                    : RunSlice(snapshot, region, () => clock.Now - began >= _sliceTime);
+                    : RunSlice(snapshot, () => clock.Now - began >= _sliceTime);
             _elapsed += clock.Now - began;
             HasNextSlice = outcome == Outcome.SliceIsOver;
             if (HasNextSlice)
@@ -224,14 +224,13 @@ internal sealed class CoprocessorRead : SnapshotRead
         return CoprocessorHandler.Create(_request.Tp, _request.Data, seed, _startedAt, _nonce, Budget);
     }
 
-    private Outcome RunSlice(IDataSnapshot snapshot, Region region, Func<bool> isTimeUp)
+    private Outcome RunSlice(IDataSnapshot snapshot, Func<bool> isTimeUp)
     {
         using var points = new MvccReader(snapshot);
-        var appliedIndex = snapshot.ReadApplyState(region.Id)?.AppliedIndex ?? 0;
         while (_current < _ranges.Count)
         {
             var (start, end) = _ranges[_current];
-            var outcome = IsOneKey(start, end) ? Get(points, start) : Scan(snapshot, appliedIndex, isTimeUp);
+            var outcome = IsOneKey(start, end) ? Get(points, start) : Scan(snapshot, isTimeUp);
             if (outcome is Outcome.Failed or Outcome.SliceIsOver)
                 return outcome;
             _current = outcome == Outcome.ScanIsOver ? _ranges.Count : _current + 1;
@@ -276,7 +275,7 @@ internal sealed class CoprocessorRead : SnapshotRead
             : Outcome.Continue;
     }
 
-    private Outcome Scan(IDataSnapshot snapshot, ulong appliedIndex, Func<bool> isTimeUp)
+    private Outcome Scan(IDataSnapshot snapshot, Func<bool> isTimeUp)
     {
         var (start, end) = _ranges[_current];
         var expected = Math.Min(
@@ -293,7 +292,7 @@ internal sealed class CoprocessorRead : SnapshotRead
             !Context.NotFillCache,
             uint.CreateSaturating(expected),
             Cleared,
-            appliedIndex
+            AppliedIndex
         );
         while (true)
         {

@@ -50,7 +50,6 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
         var response = new ScanResponse();
         var page = new ScanPage(response.Pairs, Scope.MaxResponseBytes, request.Reverse);
         var isComplete = true;
-        var appliedIndex = snapshot.ReadApplyState(region.Id)?.AppliedIndex ?? 0;
         foreach (var (start, end) in request.Reverse ? _parts.Reverse() : _parts)
         {
             using var scanner = new SnapshotScanner(
@@ -63,7 +62,7 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
                 !Context.NotFillCache,
                 request.Limit - (uint)page.Count,
                 Cleared,
-                appliedIndex
+                AppliedIndex
             );
             isComplete = Fill(page, scanner);
             if (!isComplete)
