@@ -4,7 +4,7 @@ using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Regions.Peers;
 
-/// <summary>A request was still reading at its deadline.</summary>
+/// <summary>A request was still reading at its deadline, or has read too many bytes.</summary>
 internal sealed class ReadDeadlineException() : Exception("the deadline has passed");
 
 /// <summary>
@@ -20,10 +20,10 @@ internal sealed class DeadlineSnapshot(
     ReadRequest? read = null
 ) : IDataSnapshot
 {
-    private const int StepsBetweenClockReadings = 128;
-
     private int _steps;
     private long _valueBytes;
+
+    public int StepsBetweenClockReadings { get; init; } = 128;
 
     /// <summary>The total size of values at which the reads end, as they do at the deadline.</summary>
     public long MaxValueBytes { get; init; } = long.MaxValue;

@@ -20,16 +20,21 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
         MaxBytes = 256 << 10;
 
     /// <summary>
-    /// The number of calls that leave all gets, or all scans, to the readers after one of them could not be served
+    /// The number of calls that leave all gets, or a region's scans, to the readers after one could not be served
     /// inline. Each such miss costs an exception.
     /// </summary>
     public const int CallsAfterMiss = 64;
+
+    /// <summary>A prime, because the ids of regions often have a constant distance.</summary>
+    private const int ScanStripes = 61;
 
     /// <summary>A call starts scans for this long, and gives up on a scan that takes longer.</summary>
     public static readonly TimeSpan MaxScanTime = TimeSpan.FromMilliseconds(1);
 
     private readonly MissBackoff _gets = new();
-    private readonly MissBackoff _scans = new();
+
+    /// <summary>Striped by region, so that the large or cold rows of one region rarely affect another.</summary>
+    private readonly MissBackoff[] _scans = [.. Enumerable.Range(0, ScanStripes).Select(_ => new MissBackoff())];
 
     /// <returns>The reads that are left for a reader.</returns>
     public IReadOnlyList<ReadTask> Respond(IReadOnlyList<ReadTask> reads) =>
@@ -37,8 +42,10 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
 
     private IReadOnlyList<ReadTask> Respond(IReadOnlyList<ReadTask> reads, bool scans)
     {
-        var backoff = scans ? _scans : _gets;
-        if (!reads.Any(IsCandidate) || backoff.SkipsCall())
+        if (!reads.Any(IsCandidate))
+            return reads;
+        var backoff = scans ? _scans[reads[0].Region.Id % ScanStripes] : _gets;
+        if (backoff.SkipsCall())
             return reads;
         var left = new List<ReadTask>();
         var answered = 0;
@@ -116,7 +123,7 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
     private DeadlineSnapshot ForFewSteps(IDataSnapshot snapshot) => new(snapshot, deadline: TimeSpan.MinValue, clock);
 
     private DeadlineSnapshot ForShortScan(IDataSnapshot snapshot) =>
-        new(snapshot, clock.Now + MaxScanTime, clock) { MaxValueBytes = MaxBytes };
+        new(snapshot, clock.Now + MaxScanTime, clock) { MaxValueBytes = MaxBytes, StepsBetweenClockReadings = 16 };
 
     private bool TryAnswer(ReadTask task, DeadlineSnapshot snapshot, MissBackoff backoff)
     {
