@@ -1,6 +1,8 @@
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Client;
 using TiKvActors.Storage;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Hosting.Tests.Applications;
 
@@ -78,6 +80,22 @@ public class LocalCallTests
         Assert.IsNotType<UndeterminedException>(await request);
         Assert.Contains("tikv.grpc.max-response-size", (await response).Message, StringComparison.Ordinal);
         Assert.Equal(0, Tikv.Get(cluster.Nodes[0].System).ResponseMemory.Bytes);
+    }
+
+    [Fact]
+    public async Task Timestamps_increase_on_the_other_nodes_after_the_node_of_PD_stops()
+    {
+        await using var cluster = await TikvTestCluster.StartAsync(new() { Nodes = 3 });
+        var pd = PdSingleton.NodeOf("", AkkaCluster.Get(cluster.Nodes[0].System).State)!.Address;
+        var byRunsPd = cluster.Nodes.ToLookup(node => AkkaCluster.Get(node.System).SelfAddress == pd);
+        var before = await TimestampsAsync();
+        await byRunsPd[true].Single().StopAsync();
+        Assert.All(await TimestampsAsync(), timestamp => Assert.True(timestamp > before.Max()));
+
+        Task<ulong[]> TimestampsAsync() =>
+            Task.WhenAll(
+                byRunsPd[false].Select(async node => (await node.Client.Transactions.SnapshotAsync()).Timestamp)
+            );
     }
 
     private static Task<TikvTestCluster> StartAsync(Action<TikvNodeOptions> configure) =>
