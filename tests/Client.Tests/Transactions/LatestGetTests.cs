@@ -5,7 +5,7 @@ namespace TiKvActors.Client.Tests.Transactions;
 
 public class LatestGetTests
 {
-    private readonly FakeCluster _cluster = new();
+    private readonly FakeCluster _cluster = new() { Time = TimeProvider.System };
 
     [Fact]
     public async Task Get_takes_one_request_and_no_timestamp()
@@ -13,9 +13,27 @@ public class LatestGetTests
         _cluster.PutTxn("a", "1");
         await using var tikv = await _cluster.ConnectAsync();
         Assert.Equal(1, await tikv.Transactions.GetObjectAsync<int>("a"));
-        Assert.Null(await tikv.Transactions.ReadCommitted().GetAsync("b"));
+        Assert.Null(await tikv.Transactions.GetAsync("b"));
         Assert.Equal(2, _cluster.KvRequests.Count);
         Assert.DoesNotContain(_cluster.PdRequests, sent => sent.Request is TsoRequest);
+    }
+
+    [Fact]
+    public async Task Read_committed_fences_a_delayed_commit_whose_deadline_has_passed()
+    {
+        await using var tikv = await _cluster.ConnectAsync();
+        await using var late = await tikv.Transactions.BeginAsync();
+        await late.PutAsync("a", "1");
+        _cluster.OnKv = async (_, request, _, attempt) =>
+        {
+            if (request is not PrewriteRequest)
+                return null;
+            _cluster.PdClockOffset += TimeSpan.FromHours(2);
+            Assert.Null(await tikv.Transactions.ReadCommitted().GetAsync("a", attempt));
+            return null;
+        };
+        var oneHour = (ulong)Protocol.TimestampLayout.Compose(3_600_000, 0);
+        await Assert.ThrowsAsync<CommitTooLateException>(() => late.CommitBeforeAsync(late.StartTimestamp + oneHour));
     }
 
     [Fact]

@@ -9,6 +9,10 @@ namespace TiKvActors.Client;
 /// states. <see cref="IKeyReader.GetAsync"/> is linearizable, and takes one round trip unless a transaction is
 /// committing the key. A batch or a scan takes a new <see cref="ISnapshot"/>. All can fail as a snapshot's reads do.
 /// </para>
+/// <para>
+/// Unlike a snapshot, that get doesn't stop a delayed <see cref="ITransaction.CommitBeforeAsync"/> whose deadline has
+/// passed. Read keys that a distributed lock protects in a transaction, or with <see cref="ReadCommitted"/>.
+/// </para>
 /// </summary>
 public interface ITransactionClient : IKeyReader
 {
@@ -72,7 +76,7 @@ public interface ITransactionClient : IKeyReader
     ISnapshot SnapshotAt(ulong timestamp, SnapshotOptions? options = null);
 
     /// <summary>
-    /// Returns this client's own reads as an <see cref="ISnapshot"/>. Each read returns the latest committed values, and
+    /// Returns a view that takes a new snapshot for each read. So each read returns the latest committed values, and
     /// two reads may see different states (isolation level read committed).
     /// </summary>
     ISnapshot ReadCommitted();

@@ -7,10 +7,12 @@ internal sealed class TransactionClient(TxnContext cluster) : ITransactionClient
 {
     public ITikvSerializer Serializer => cluster.Options.Serializer;
 
-    private LatestSnapshot Latest => field ??= new LatestSnapshot(this, cluster);
+    private LatestSnapshot Latest => field ??= new LatestSnapshot(this, Serializer);
 
     public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
-        Latest.GetAsync(key, cancellationToken);
+        cluster.Telemetry.ObserveAsync("txn.get", (cluster, key, cancellationToken), static get =>
+            LatestGet.RunAsync(get.cluster, get.key, get.cancellationToken)
+        );
 
     public Task<IReadOnlyList<byte[]?>> BatchGetAsync(
         IReadOnlyList<TikvBytes> keys,
