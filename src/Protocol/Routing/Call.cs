@@ -53,6 +53,9 @@ internal sealed class Call
     /// <summary>The leader to which a store has redirected the last attempt; null if none.</summary>
     public Metapb.Peer? NamedLeader { get; private set; }
 
+    /// <summary>The number of this part's requests whose outcome is unknown, even if they are no writes.</summary>
+    public int LostResponses { get; private set; }
+
     private bool IsWrite => _kind is RetrySafety.IdempotentWrite or RetrySafety.ConditionalWrite;
 
     public Call ForPart() => new(_shared, _kind);
@@ -170,6 +173,7 @@ internal sealed class Call
 
     public void MarkUndeterminedUnlessRead()
     {
+        LostResponses++;
         if (!IsWrite)
             return;
         _shared.MayHaveHappened = true;

@@ -92,6 +92,10 @@ public sealed class QueueTests
             await slow.LockAvailableAsync(_jobs, limit: 60);
             Assert.Equal("job/00", slow.PrimaryKey.S());
             await Task.Delay(TimeSpan.FromSeconds(45), _time);
+            var other = await BeginAsync();
+            _cluster.KvRequests.Clear();
+            Assert.Empty(await other.LockAvailableAsync(new KeyRange("job/", "job/50")));
+            Assert.Single(_cluster.KvRequests);
             Assert.Equal("job/60", await ClaimAsync(await BeginAsync()));
             Assert.Equal(61, _cluster.LockCount);
             await slow.CommitAsync();
@@ -119,7 +123,7 @@ public sealed class QueueTests
             var requests = 0;
             var link = new FlakyLink(_cluster)
             {
-                LosesAnswer = sent => sent is LockAvailableRequest && ++requests % 3 > 0,
+                LosesAnswer = sent => sent is LockAvailableRequest && ++requests is 2 or 3,
             };
             var transaction = await BeginAsync(link);
             Assert.Equal("job/00", await ClaimAsync(transaction));
@@ -129,15 +133,41 @@ public sealed class QueueTests
         });
 
     [Fact]
+    public void Transaction_ends_if_it_cannot_know_its_primary_key() =>
+        _time.Run(async () =>
+        {
+            var transaction = await BeginAsync(
+                new FlakyLink(_cluster) { LosesAnswer = sent => sent is LockAvailableRequest }
+            );
+            await Assert.ThrowsAsync<TxnRetryableException>(() => ClaimAsync(transaction));
+            Assert.False(transaction.IsOpen);
+            Assert.Equal(0, _cluster.LockCount);
+        });
+
+    [Fact]
+    public void Refused_request_causes_no_search_for_stray_locks() =>
+        _time.Run(async () =>
+        {
+            var transaction = await BeginAsync();
+            await ClaimAsync(transaction);
+            _cluster.SplitTxn("job/20");
+            Assert.Equal("job/01", await ClaimAsync(transaction));
+            await transaction.CommitAsync();
+            Assert.DoesNotContain(_cluster.KvRequests, sent => sent.Request is ScanLockRequest);
+        });
+
+    [Fact]
     public void Lock_of_a_late_request_ends_with_its_transaction() =>
         _time.Run(async () =>
         {
             IRegionRequest? first = null;
-            var link = new FlakyLink(_cluster) { LosesAnswer = sent => ReferenceEquals(first ??= sent, sent) };
+            var link = new FlakyLink(_cluster);
             var transaction = await BeginAsync(link);
             await ClaimAsync(transaction);
+            link.LosesAnswer = sent => ReferenceEquals(first ??= sent, sent);
+            await ClaimAsync(transaction);
             _cluster.Handle(_cluster.Addresses[(int)first!.Context.Peer.StoreId - 1], first);
-            Assert.Equal(2, _cluster.LockCount);
+            Assert.Equal(3, _cluster.LockCount);
             await transaction.CommitAsync();
             await Task.Delay(TimeSpan.FromSeconds(1), _time);
             Assert.Equal(0, _cluster.LockCount);

@@ -110,11 +110,16 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     /// snapshot. So each worker of a queue gets other jobs. Even a serializable transaction does not check the rest of
     /// the range. If the call fails, the transaction keeps the locks that it has taken.
     /// </summary>
+    /// <remarks>
+    /// An updated key can stay locked for a moment after its commit, and is skipped meanwhile. A new key is not missed:
+    /// like a read, the call waits for a running commit that may have inserted it before the snapshot.
+    /// </remarks>
     /// <param name="limit">The maximum number of keys to lock.</param>
     /// <returns>The locked keys with their values, in key order; empty if no key is available.</returns>
     /// <exception cref="InvalidRequestException">
     /// The transaction is not pessimistic, the range is inverted, the limit is not positive, or the cluster is TiKV.
     /// </exception>
+    /// <exception cref="TxnRetryableException">A response was lost before the transaction had any lock.</exception>
     Task<IReadOnlyList<Pair>> LockAvailableAsync(
         KeyRange range,
         int limit = 1,

@@ -23,10 +23,11 @@ internal sealed class LockAvailableCall(
 {
     private readonly BypassedLocks _alive = new();
 
-    /// <summary>The range of the last request, in which it may have taken locks; null before the first.</summary>
+    /// <summary>The range in which the last request may have left locks; null if it has left none.</summary>
     public ReadRange? Requested { get; private set; }
 
     /// <param name="releaseStrays">Releases the locks that a failed request may have taken in its range.</param>
+    /// <exception cref="TxnRetryableException">The store may have chosen an unknown primary key.</exception>
     public async Task<LockedPage> RunAsync(Call call, Func<ReadRange, Task> releaseStrays)
     {
         var start = range.Start;
@@ -36,12 +37,22 @@ internal sealed class LockAvailableCall(
             var region = await cluster.Router.LocateAsync(call, start).ConfigureAwait(false);
             var part = new ReadRange(start, KeyRanges.MinEnd(range.End, region.End));
             Requested = part;
+            var lostBefore = call.LostResponses;
             var response = await cluster
                 .Router.TryAsync<LockAvailableResponse>(call, region, () => Request(part, now))
                 .ConfigureAwait(false);
             if (response is null)
             {
-                await releaseStrays(part).ConfigureAwait(false);
+                var isLost = call.LostResponses > lostBefore;
+                if (isLost)
+                    await releaseStrays(part).ConfigureAwait(false);
+                Requested = null;
+                // The request may still arrive and create a second primary lock, which gets no heartbeats. A client
+                // that finds it expired would remove the transaction's other locks, too.
+                if (isLost && primary is null)
+                    throw new TxnRetryableException(
+                        "the response to the transaction's first lock request was lost: run the transaction again"
+                    );
                 continue;
             }
 
@@ -52,6 +63,7 @@ internal sealed class LockAvailableCall(
                 return new LockedPage(response.Pairs, isDone ? null : new ReadRange(start, range.End));
             }
 
+            Requested = null;
             var met = KeyErrorConverter.LocksIn(response.Errors, call, cluster.Keys);
             await cluster.Locks.ResolveOrSkipAsync(call, met, readTs, _alive).ConfigureAwait(false);
         }

@@ -127,7 +127,7 @@ internal sealed class TransactionClient(TxnContext cluster) : ITransactionClient
                     transaction.RetryTurn = turn;
                     using var abort = transaction.AbortOn(cancellationToken);
                     var result = await body(transaction).ConfigureAwait(false);
-                    if (turn is null)
+                    if (turn?.Key is null)
                         transaction.YieldToWaitingTransactions();
                     await transaction.CompleteAsync(cancellationToken).ConfigureAwait(false);
                     return result;

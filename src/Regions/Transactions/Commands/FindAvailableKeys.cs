@@ -29,12 +29,14 @@ internal sealed class FindAvailableKeys(LockAvailableRequest request, ByteString
     /// <summary>Unlike <see cref="ReadView.Latest"/>, this view sees primary locks and skips empty ranges.</summary>
     private static readonly ReadView _newest = new(ReadView.Latest - 1);
 
-    private readonly HashSet<ulong>? _alive = request.Context?.ResolvedLocks.ToHashSet(SeededHashComparer.Instance);
     private int _competitors = 1;
 
     public override IReadOnlyList<ByteString> Keys => [];
 
     public override ulong ReadTs => request.ForUpdateTs;
+
+    /// <summary>The transactions that the client knows to be alive. Built on first use, on a reader's thread.</summary>
+    private HashSet<ulong> Alive => field ??= new(request.Context?.ResolvedLocks ?? [], SeededHashComparer.Instance);
 
     public void Choose(int competitors, Func<ByteString, bool> isTaken) => _competitors = Math.Max(1, competitors);
 
@@ -66,7 +68,7 @@ internal sealed class FindAvailableKeys(LockAvailableRequest request, ByteString
                 candidates.Add(ByteString.CopyFrom(scanner.Key));
                 bytes += scanner.Key.Length;
             }
-            else if (found is not null && NeedsResolving(reader, scanner.Key, found))
+            else if (found is not null && NeedsResolving(reader, region, scanner.Key, found))
             {
                 if (candidates.Count > 0)
                     break;
@@ -86,14 +88,24 @@ internal sealed class FindAvailableKeys(LockAvailableRequest request, ByteString
     /// Returns whether a lock may hide an available key: its owner may be dead, or may have inserted the key with a
     /// commit that the snapshot contains.
     /// </summary>
-    private bool NeedsResolving(MvccReader reader, ReadOnlySpan<byte> key, LockRecord found)
+    private bool NeedsResolving(MvccReader reader, Region region, ReadOnlySpan<byte> key, LockRecord found)
     {
-        if (found.StartTs == request.StartVersion || _alive?.Contains(found.StartTs) == true)
+        if (found.StartTs == request.StartVersion || Alive.Contains(found.StartTs))
             return false;
-        if (LockExpiry.IsExpired(found, request.CurrentTs))
+        if (LockExpiry.IsExpired(found, request.CurrentTs) && !HasLivePrimary(reader, region, found))
             return true;
         return found.Kind == LockKind.Put
             && Math.Max(found.StartTs, found.MinCommitTs) <= request.ForUpdateTs
             && reader.FindPut(key, ulong.MaxValue, ulong.MaxValue) is null;
+    }
+
+    /// <summary>Heartbeats extend only the primary lock, so the other locks of a long job seem expired.</summary>
+    private bool HasLivePrimary(MvccReader reader, Region region, LockRecord found)
+    {
+        var key = RegionKeys.FromTxnKey(found.Primary);
+        return KeyRanges.Contains(region, key)
+            && reader.ReadLock(key.Span) is { } primary
+            && primary.StartTs == found.StartTs
+            && !LockExpiry.IsExpired(primary, request.CurrentTs);
     }
 }
