@@ -335,6 +335,12 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     /// </summary>
     public virtual bool ClientWillRetry => false;
 
+    /// <summary>False if the request's transaction holds no locks, so that its waits need no deadlock detection.</summary>
+    public virtual bool MayDeadlock => true;
+
+    /// <summary>How long a wait may last at least, once its lock has passed to another transaction.</summary>
+    public virtual TimeSpan TimeoutAfterHandover => TimeSpan.Zero;
+
     /// <summary>
     /// If not 0, the start timestamp of a transaction that releases <see cref="Keys"/>. Its requests that still wait
     /// for locks on these keys stop waiting.

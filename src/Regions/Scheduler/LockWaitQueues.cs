@@ -86,6 +86,8 @@ internal sealed record LockWaiter(
     /// <summary>The start timestamp of the transaction that holds the lock.</summary>
     public required ulong LockTs { get; set; }
 
+    public TimeSpan Until { get; set; } = Until;
+
     public static IComparer<LockWaiter> OldestFirst { get; } =
         Comparer<LockWaiter>.Create(
             (a, b) => a.StartTs != b.StartTs ? a.StartTs.CompareTo(b.StartTs) : a.Number.CompareTo(b.Number)

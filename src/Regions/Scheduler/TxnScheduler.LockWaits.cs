@@ -35,13 +35,18 @@ internal sealed partial class TxnScheduler
         // counts.
         var earlier = _woken.Remove(request, out var woken) ? woken : null;
         var since = earlier?.Since ?? now;
-        var limit = wait.Timeout is { } timeout && timeout < config.LockWaitLimit ? timeout : config.LockWaitLimit;
-        var until = earlier?.Until ?? now + limit;
-        Out.LockWaits.Add(_lockWaits.Add(request, wait, since, until < request.Deadline ? until : request.Deadline));
+        var until = earlier?.Until ?? EndOfWait(request, now, wait.Timeout);
+        Report(_lockWaits.Add(request, wait, since, until));
         OnLatchesAcquired(_latches.Release(request));
         // The request now waits for another key, so the next request may try the key that this one was woken for.
         if (earlier is not null && !earlier.Key.Equals(wait.Key))
             WakeNext(earlier.Key);
+    }
+
+    private TimeSpan EndOfWait(LatchedRequest request, TimeSpan since, TimeSpan? timeout)
+    {
+        var end = since + (timeout < config.LockWaitLimit ? timeout.Value : config.LockWaitLimit);
+        return end < request.Deadline ? end : request.Deadline;
     }
 
     private void WakeNext(ByteString key)
@@ -66,9 +71,16 @@ internal sealed partial class TxnScheduler
         foreach (var (key, held, _) in _lockWaits.Count > 0 ? taken : [])
         {
             var waits = _lockWaits.ChangeOwner(key, held.StartTs);
+            foreach (var wait in waits)
+            {
+                var extended = EndOfWait(wait.Request, wait.Since, wait.Request.TimeoutAfterHandover);
+                if (extended > wait.Until)
+                    wait.Until = extended;
+            }
+
             // One report is enough: the detector applies the new owner to all waits for the key.
-            if (waits.FirstOrDefault(w => w.StartTs != held.StartTs) is { } other)
-                Out.LockWaits.Add(other);
+            if (waits.FirstOrDefault(w => w.StartTs != held.StartTs && w.Request.MayDeadlock) is { } other)
+                Report(other);
             // The request belongs to the transaction that has just locked the key, so it need not wait.
             foreach (var again in waits.Where(w => w.StartTs == held.StartTs))
             {
@@ -116,7 +128,8 @@ internal sealed partial class TxnScheduler
         if (_ticksSinceWaitsReported < config.LockWaitReportTicks)
             return;
         _ticksSinceWaitsReported = 0;
-        Out.LockWaits.AddRange(_lockWaits.All);
+        foreach (var wait in _lockWaits.All)
+            Report(wait);
     }
 
     /// <summary>
@@ -158,12 +171,20 @@ internal sealed partial class TxnScheduler
         EndRequest(wait.Request, null);
     }
 
+    private void Report(LockWaiter wait)
+    {
+        if (wait.Request.MayDeadlock)
+            Out.LockWaits.Add(wait);
+    }
+
     /// <summary>
     /// Reports the end of a wait. The detector handles ends before waits, so a report that the same wait continues must
     /// not be sent with it: the detector would mistake the wait for a new one.
     /// </summary>
     private void ReportEnd(LockWaiter wait)
     {
+        if (!wait.Request.MayDeadlock)
+            return;
         Out.LockWaits.RemoveAll(w => w.Request == wait.Request);
         Out.EndedLockWaits.Add(wait);
     }

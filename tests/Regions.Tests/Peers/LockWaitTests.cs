@@ -99,6 +99,37 @@ public sealed class LockWaitTests
     }
 
     [Fact]
+    public void Short_wait_is_extended_only_if_its_lock_changes_hands()
+    {
+        var second = TimeSpan.FromSeconds(1);
+        Lock("hot", 10);
+        Lock("abandoned", 10);
+        Lock("hot", 20);
+        var moving = new TestLock(_leader.Context(), "hot", 30, second) { Extension = 2 * second };
+        var stuck = new TestLock(_leader.Context(), "abandoned", 40, second) { Extension = 2 * second };
+        _cluster.Submit(_leader, moving, stuck);
+
+        Unlock("hot");
+        TickFor(second);
+
+        AssertRefused(stuck);
+        Assert.False(moving.Outcome.IsSettled);
+        TickFor(second);
+        AssertRefused(moving);
+    }
+
+    [Fact]
+    public void Wait_for_a_first_lock_is_not_reported_to_the_deadlock_detector()
+    {
+        Lock("a", 10);
+        _cluster.Submit(_leader, new TestLock(_leader.Context(), "a", 20) { IsFirstLock = true });
+        Lock("a", 30);
+        TickFor(TimeSpan.FromSeconds(2));
+
+        Assert.Equal(1, _cluster.Deadlocks.Waits);
+    }
+
+    [Fact]
     public void Lock_waits_count_towards_the_limit_of_pending_requests()
     {
         Lock("a", 10);

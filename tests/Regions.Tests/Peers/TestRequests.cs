@@ -167,6 +167,14 @@ internal sealed class TestLock(
     /// </summary>
     public bool ComesAgain { get; init; }
 
+    public bool IsFirstLock { get; init; }
+
+    public TimeSpan Extension { get; init; }
+
+    public override bool MayDeadlock => !IsFirstLock;
+
+    public override TimeSpan TimeoutAfterHandover => Extension;
+
     public override bool ClientWillRetry => _isReleased;
 
     public override void Decide(MemoryStore store, Region region) =>

@@ -56,6 +56,11 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
                 Errors: [{ Conflict.Reason: WriteConflict.Types.Reason.PessimisticRetry }, ..]
             };
 
+    public override bool MayDeadlock => message is not PessimisticLockRequest { IsFirstLock: true, Mutations.Count: 1 };
+
+    public override TimeSpan TimeoutAfterHandover =>
+        TimeSpan.FromMilliseconds((message as PessimisticLockRequest)?.WaitTimeoutAfterHandover ?? 0);
+
     public override ulong ReleasingStartTs => message is PessimisticRollbackRequest given ? given.StartVersion : 0;
 
     public override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock)
