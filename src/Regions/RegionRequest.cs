@@ -269,6 +269,12 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     /// <summary>Set by the peer: the locks on <see cref="Keys"/>. Null if the request has to read them.</summary>
     public KnownLocks? KnownLocks { get; set; }
 
+    /// <summary>Set by the peer: a request that is first in the wait queue of one of <see cref="Keys"/>.</summary>
+    public LatchedRequest? NextOwner { get; set; }
+
+    /// <summary>Set by a commit that can give its key to <see cref="NextOwner"/>. The scheduler may ignore it.</summary>
+    public LockHandover? Handover { get; protected set; }
+
     /// <summary>
     /// The timestamp at which the request reads; 0 if it reads at none. Commit timestamps that this leader chooses from
     /// now on are above it.
@@ -329,6 +335,10 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     public virtual void Deadlocked(Deadlock deadlock) =>
         throw new InvalidOperationException($"{GetType().Name} never waits for locks");
 
+    /// <summary>Tells a waiting request that it has got its lock. <see cref="Complete"/> follows.</summary>
+    public virtual void Granted(LockHandover handover) =>
+        throw new InvalidOperationException($"{GetType().Name} never waits for locks");
+
     /// <summary>
     /// True if the response tells the client to send the request again. The client gets a moment to do so before the
     /// next request that waits for the lock is woken.
@@ -339,7 +349,7 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     public virtual bool MayDeadlock => true;
 
     /// <summary>How long a wait may last at least, once its lock has passed to another transaction.</summary>
-    public virtual TimeSpan TimeoutAfterHandover => TimeSpan.Zero;
+    public virtual TimeSpan TimeoutAfterNewOwner => TimeSpan.Zero;
 
     /// <summary>
     /// If not 0, the start timestamp of a transaction that releases <see cref="Keys"/>. Its requests that still wait

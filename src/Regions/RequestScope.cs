@@ -29,7 +29,7 @@ internal sealed record RequestScope(
     public const int KeyObjectBytes = 72;
 
     /// <summary>A response may use this much memory without reserving it, so small reads are never refused.</summary>
-    private const int UnreservedBytes = 4 << 10;
+    public const int UnreservedBytes = 4 << 10;
 
     /// <summary>The memory of the objects that hold a row, in addition to its key and value.</summary>
     private const int RowObjectBytes = 192;

@@ -166,6 +166,10 @@ public class SimulationTests
     public void Simulation_of_watches_finds_no_violation() => RunWithMerges("merges-watches", Stores.WatchRun.Probes);
 
     [Fact]
+    public void Simulation_of_hot_keys_finds_no_violation() =>
+        RunWithMerges("merges-hot-keys", [SimPeer.HandoverProbe]);
+
+    [Fact]
     public void Simulation_of_serializable_transactions_finds_no_violation() =>
         RunWithMerges("merges-serializable", Stores.SerializableClient.Probes);
 

@@ -201,6 +201,8 @@ internal sealed class PeerRequestDispatcher : ITxnSchedulerHost
 
     bool ITxnSchedulerHost.IsSplitting => Proposals.RangeChanges > 0;
 
+    bool ITxnSchedulerHost.MayRefuseNextEntry => Proposer.MayRefuseNextEntry;
+
     void ITxnSchedulerHost.Read(LatchedRequest request)
     {
         request.MinAppliedIndex = 0;

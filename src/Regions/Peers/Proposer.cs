@@ -31,6 +31,9 @@ internal sealed class Proposer(Replica replica, RaftNode raft, TxnScheduler sche
     /// <summary>The index of the last proposal that adds data; 0 if there is none in the current term.</summary>
     public ulong LastDataIndex => _lastData.Term == raft.Term ? _lastData.Index : 0;
 
+    /// <inheritdoc cref="ITxnSchedulerHost.MayRefuseNextEntry"/>
+    public bool MayRefuseNextEntry => !raft.HasAppliedInTerm || replica.AppliedIndex < _lastAdminIndex;
+
     public void AddToBatch(RegionRequest request, IReadOnlyList<Request> mutations, int bytes, ulong gcSafePoint = 0)
     {
         request.Timeline?.Enter(RequestStage.Propose);
@@ -134,8 +137,7 @@ internal sealed class Proposer(Replica replica, RaftNode raft, TxnScheduler sche
         if (Array.Exists(requests, static request => request is not SplitRequest && RequestValidator.AddsData(request)))
             _lastData = result;
         proposals.ReportGoneFromLog(result.Index);
-        var cannotBeRefused = raft.HasAppliedInTerm && replica.AppliedIndex >= _lastAdminIndex;
-        proposals.Add(result, requests, endsEarly: cannotBeRefused);
+        proposals.Add(result, requests, endsEarly: !MayRefuseNextEntry);
         foreach (var request in requests)
         {
             request.MinAppliedIndex = result.Index;

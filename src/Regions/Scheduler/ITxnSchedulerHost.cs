@@ -27,6 +27,9 @@ internal interface ITxnSchedulerHost
     /// </summary>
     bool IsSplitting { get; }
 
+    /// <summary>True if an unapplied entry, such as a split or a merge, may make the appliers refuse the next one.</summary>
+    bool MayRefuseNextEntry { get; }
+
     /// <summary>
     /// Waits for a read index. Completes with <see cref="TxnScheduler.Prepare(LatchedRequest)"/>, or
     /// <see cref="TxnScheduler.EndStep"/> with an error.

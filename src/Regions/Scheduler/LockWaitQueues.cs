@@ -34,6 +34,11 @@ internal sealed class LockWaitQueues
         return waiting;
     }
 
+    /// <summary>Returns the request of the oldest transaction that waits for the key.</summary>
+    public LatchedRequest? PeekOldest(ByteString key) => _byKey.GetValueOrDefault(key)?.Min!.Request;
+
+    public LockWaiter? Find(LatchedRequest request) => _waits.GetValueOrDefault(request);
+
     /// <summary>Removes and returns the wait of the oldest transaction that waits for the key.</summary>
     public LockWaiter? TakeOldest(ByteString key) => _byKey.TryGetValue(key, out var queue) ? Remove(queue.Min!) : null;
 

@@ -62,6 +62,23 @@ internal sealed partial class TxnScheduler
         Latch(wait.Request, isNext: true);
     }
 
+    private bool MayAppend(LockHandover handover, LatchedDecision.Write commit) =>
+        _lockWaits.Find(handover.Waiter) is not null
+        && !region.MayRefuseNextEntry
+        && commit.Bytes + handover.Lock.Bytes <= config.MaxEntryBytes;
+
+    /// <summary>Responds to the next owner if its lock is in the log, without waiting for replication.</summary>
+    private void Grant(LockHandover handover, LatchedRequest commit)
+    {
+        region.ProposeOpenBatch();
+        var wasRefused = !_latched.ContainsKey(commit);
+        // A request that was woken meanwhile finds its lock when it decides again.
+        if (wasRefused || _lockWaits.Find(handover.Waiter) is not { } wait)
+            return;
+        handover.Waiter.Granted(handover);
+        EndWait(wait);
+    }
+
     /// <summary>
     /// Updates the waits for keys that have just been locked: they are now waits for the new owner of the lock, which
     /// can close a cycle.
@@ -73,7 +90,7 @@ internal sealed partial class TxnScheduler
             var waits = _lockWaits.ChangeOwner(key, held.StartTs);
             foreach (var wait in waits)
             {
-                var extended = EndOfWait(wait.Request, wait.Since, wait.Request.TimeoutAfterHandover);
+                var extended = EndOfWait(wait.Request, wait.Since, wait.Request.TimeoutAfterNewOwner);
                 if (extended > wait.Until)
                     wait.Until = extended;
             }
@@ -162,7 +179,7 @@ internal sealed partial class TxnScheduler
     }
 
     /// <summary>
-    /// Ends a wait without the lock. The request is answered with its last decision: that the key is locked.
+    /// Ends a wait. Unless it was granted the lock, the request is answered with its last decision: a refusal.
     /// </summary>
     private void EndWait(LockWaiter wait)
     {

@@ -128,6 +128,8 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
         request.InMemoryPessimisticLocks = _memoryLocks.In(region.Term);
         request.RecentWriteFilter = _timestamps.KnownWritesIn(region.Term);
         request.KnownLocks = _ownLocks.Of(request.Keys);
+        if (_lockWaits.Count > 0 && !request.AddsData)
+            request.NextOwner = request.Keys.Select(_lockWaits.PeekOldest).FirstOrDefault(next => next is not null);
         return new EvaluateCommandTask(request, RegionWithSafePoint);
     }
 
@@ -163,6 +165,10 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
         {
             case LatchedDecision.Write { Mutations.Count: 0 }:
                 EndStep(request, null);
+                break;
+            case LatchedDecision.Write write when request.Handover is { } handover && MayAppend(handover, write):
+                ProposeStep(request, state, handover.AppendTo(write));
+                Grant(handover, request);
                 break;
             case LatchedDecision.Write write:
                 ProposeStep(request, state, write);

@@ -49,11 +49,11 @@ internal sealed class OneRegion : IResponder
         OnResponse?.Invoke(response);
     }
 
-    public RegionRequest? Create(IRegionRequest message, TimeSpan deadline)
+    public RegionRequest? Create(IRegionRequest message, TimeSpan deadline, IResponder? responder = null)
     {
         message.Context ??= new Context();
         message.Context.MergeFrom(Leader.Context());
-        var scope = new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEventListener.None);
+        var scope = new RequestScope(responder ?? this, APIVersion.V1, int.MaxValue, IRegionEventListener.None);
         (var request, Refusal) = _factory.Create(
             message,
             deadline,

@@ -173,7 +173,7 @@ internal sealed class TestLock(
 
     public override bool MayDeadlock => !IsFirstLock;
 
-    public override TimeSpan TimeoutAfterHandover => Extension;
+    public override TimeSpan TimeoutAfterNewOwner => Extension;
 
     public override bool ClientWillRetry => _isReleased;
 

@@ -42,7 +42,7 @@ internal sealed class BankClient(StoreCluster cluster, int number) : Transaction
             Accounts[(from + World.Random.Next(1, Accounts.Length)) % Accounts.Length],
         ];
         var start = await TimestampAsync();
-        if (await ReadAsync(start, accounts, isPessimistic: World.Chance(0.4)) is not var (forUpdate, found))
+        if (await ReadAsync(start, accounts, isPessimistic: Prefers(0.4)) is not var (forUpdate, found))
             return;
         var payer = Balance(found[0]);
         var payee = Balance(found[1]);

@@ -61,7 +61,7 @@ internal sealed class HistoryClient(StoreCluster cluster, int number)
         // Write skew occurs between transactions that read more keys than they write, without locks. So often only one
         // key is changed.
         var changed = keys[..World.Pick([1, World.Random.Next(1, keys.Length + 1)])];
-        var isPessimistic = World.Chance(0.4);
+        var isPessimistic = Prefers(0.4);
         var isLocked = isPessimistic || World.Chance(0.1);
         // A lock request returns the value of its key. A transaction that appends to a list has to know the value.
         ByteString[] read =

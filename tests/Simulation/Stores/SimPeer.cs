@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.RaftServerpb;
@@ -21,6 +22,8 @@ namespace TiKvActors.Simulation.Stores;
 /// </summary>
 internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTransport, IPeerWorkers
 {
+    public const string HandoverProbe = "transactions: locks handed over";
+
     private readonly SimStore _store;
     private readonly Mailbox _mailbox;
     private readonly List<Action> _stash = [];
@@ -244,7 +247,17 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
     public void Apply(IReadOnlyList<Entry> entries, bool isAwaited)
     {
         _store.Cluster.Checker.ObserveHandedOut(this, entries);
+        if (_store.Cluster.Profile.HasHotKeys && Shell.Peer!.IsLeader && entries.Any(HandsLockOver))
+            World.Coverage.Count(HandoverProbe);
         _store.Apply(RegionId, entries, isAwaited);
+    }
+
+    private static bool HandsLockOver(Entry entry)
+    {
+        if (!RaftCommandCodec.ChangesRows(entry.Data.Span))
+            return false;
+        var writes = RaftCommandCodec.Decode(entry.Data.Span).Requests;
+        return writes.Any(w => w.Put is { Cf: "lock" } put && writes.Any(other => other.Delete?.Key == put.Key));
     }
 
     public void Measure(Region region, bool isSearch)

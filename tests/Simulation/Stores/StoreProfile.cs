@@ -38,6 +38,9 @@ internal sealed record StoreProfile
     /// <summary>The number of bank clients, and also the number of history clients.</summary>
     public int TransactionPairs { get; init; }
 
+    /// <summary>Whether most transactions queue for locks in force-lock mode, so that commits hand them over.</summary>
+    public bool HasHotKeys { get; init; }
+
     /// <summary>The level of the <see cref="SerializableClient"/>s; null if the run has none.</summary>
     public TiKvActors.Client.TransactionIsolation? Isolation { get; init; }
 
@@ -267,6 +270,18 @@ internal sealed record StoreProfile
             PointWeight = 3,
             FaultInterval = 2,
             ThinkTime = 1,
+        },
+        new()
+        {
+            Name = "merges-hot-keys",
+            NeedsName = true,
+            HasHotKeys = true,
+            TransactionPairs = 4,
+            MergeWeight = 3,
+            SplitWeight = 3,
+            TransferWeight = 3,
+            MembershipWeight = 1,
+            ThinkTime = 0.3,
         },
         new()
         {

@@ -123,7 +123,7 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
             }
 
             forUpdate = await _requests.TimestampAsync();
-            var isForced = World.Chance(0.3);
+            var isForced = Prefers(0.3);
             var response = await AskAsync<PessimisticLockResponse>(
                 key,
                 new PessimisticLockRequest
@@ -137,7 +137,8 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
                     ForUpdateTs = forUpdate,
                     LockTtl = LockTtl,
                     ReturnValues = true,
-                    WaitTimeout = World.Chance(0.5) ? -1 : (long)(cluster.Timeout * 2).TotalMilliseconds,
+                    WaitTimeout = Prefers(0.5) ? (long)(cluster.Timeout * 2).TotalMilliseconds : -1,
+                    IsFirstLock = key == keys[0],
                     WakeUpMode = isForced
                         ? PessimisticLockWakeUpMode.WakeUpModeForceLock
                         : PessimisticLockWakeUpMode.WakeUpModeNormal,
@@ -155,7 +156,7 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
                 _forced[key] = forUpdate = Math.Max(forUpdate, found.LockedWithConflictTs);
                 values.Add(found.Existence ? found.Value.ToStringUtf8() : null);
                 if (found.LockedWithConflictTs != 0)
-                    World.Coverage.Count("transactions: locks in spite of a conflict");
+                    await CheckCommittedAsync(key, forUpdate, values[^1]);
             }
             else
             {
@@ -172,6 +173,21 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
         await _requests.PauseAsync(cluster.Profile.ThinkTime);
         return (forUpdate, values);
     }
+
+    /// <summary>Checks a value that a lock request may have got before its commit was replicated.</summary>
+    private async Task CheckCommittedAsync(ByteString key, ulong forUpdate, string? value)
+    {
+        World.Coverage.Count("transactions: locks in spite of a conflict");
+        if (!cluster.Profile.HasHotKeys || World.Chance(0.5))
+            return;
+        // The version may be one above PD's last timestamp.
+        await _requests.TimestampAsync();
+        var committed = await ReadAsync(key, forUpdate);
+        cluster.Checker.Check(committed == value, () => $"{name} has locked {value}, but {committed} is committed");
+    }
+
+    /// <summary>Draws a choice that leads to a lock handover.</summary>
+    protected bool Prefers(double usualChance) => World.Chance(cluster.Profile.HasHotKeys ? 0.9 : usualChance);
 
     /// <summary>
     /// Rolls back the transaction, and resolves the lock that stopped it. Reads ignore pessimistic locks, so those of
@@ -268,7 +284,12 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
         if (Dies())
             return outcome;
         World.Coverage.Count(isAsync ? "transactions: async commits" : "transactions: commits in two phases");
-        var told = await CommitLocksAsync(start, isAsync ? commit : await _requests.TimestampAsync(), mutations);
+        var told = await CommitLocksAsync(
+            start,
+            isAsync ? commit : await _requests.TimestampAsync(),
+            mutations,
+            isAsync
+        );
         return isAsync ? outcome : told;
     }
 
@@ -295,7 +316,12 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
         return outcome;
     }
 
-    private async Task<HistoryOutcome> CommitLocksAsync(ulong start, ulong commit, IReadOnlyList<Mutation> mutations)
+    private async Task<HistoryOutcome> CommitLocksAsync(
+        ulong start,
+        ulong commit,
+        IReadOnlyList<Mutation> mutations,
+        bool isAsync = false
+    )
     {
         var outcome = HistoryOutcome.Unknown;
         foreach (var mutation in mutations)
@@ -307,6 +333,7 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
                     StartVersion = start,
                     CommitVersion = commit,
                     Keys = { mutation.Key },
+                    UseAsyncCommit = isAsync,
                 }
             );
             // Another client has rolled this transaction back, or pushed its min commit timestamp. Give up:

@@ -180,7 +180,7 @@ internal sealed class PessimisticLockCall(
             LockTtl = cluster.LockTtl(startTs, cluster.Options.LockTtl),
             ForUpdateTs = _forUpdateTs,
             WaitTimeout = storeWait == TimeSpan.Zero ? -1 : (long)Math.Max(1, storeWait.TotalMilliseconds),
-            WaitTimeoutAfterHandover = (uint)Math.Min(StoreWait.TotalMilliseconds, RemainingWait.TotalMilliseconds),
+            WaitTimeoutAfterNewOwner = (uint)Math.Min(StoreWait.TotalMilliseconds, RemainingWait.TotalMilliseconds),
             IsFirstLock = wanted is [var only] && only.Key == primary,
             ReturnValues = true,
             WakeUpMode = _isForced

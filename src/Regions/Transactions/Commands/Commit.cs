@@ -28,6 +28,29 @@ internal sealed class Commit(CommitRequest request) : TxnCommand
     }
 
     /// <summary>
+    /// Returns the version that this command writes, if that is certain to be the key's newest record even if the
+    /// command's entry is lost; otherwise null.
+    /// </summary>
+    public CommittedWrite? FindDecidedWrite(MvccReader reader, ByteString key)
+    {
+        var found = reader.ReadLock(key.Span);
+        if (found is not { Kind: LockKind.Put or LockKind.Delete } || found.StartTs != request.StartVersion)
+            return null;
+        var hasLaterRollback =
+            found.RollbackTs.Count > 0 || reader.SeekWrite(key.Span, ulong.MaxValue)?.CommitTs >= request.CommitVersion;
+        return IsDecided(found) && !hasLaterRollback
+            ? new CommittedWrite(request.CommitVersion, CommitAction.RecordOf(found, request.CommitVersion))
+            : null;
+    }
+
+    /// <summary>
+    /// Returns whether the transaction is already committed. An async lock doesn't prove that, because another region
+    /// may have fallen back to two phases.
+    /// </summary>
+    private bool IsDecided(LockRecord found) =>
+        request.CommitRole == CommitRole.Secondary || request.UseAsyncCommit || !request.Keys.Contains(found.Primary);
+
+    /// <summary>
     /// A serializable transaction checks its reads again after each push of its min_commit_ts, so readers could starve
     /// it.
     /// </summary>

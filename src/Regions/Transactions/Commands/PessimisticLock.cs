@@ -93,6 +93,26 @@ internal sealed class PessimisticLock : TxnCommand
         return new TxnDecision.Respond(response, writes);
     }
 
+    /// <summary>Decides as if the commit of the key's lock were already applied.</summary>
+    /// <returns>Null unless the request gets its lock.</returns>
+    public TxnDecision.Respond? DecideAfter(Commit commit, MvccReader reader, Region region)
+    {
+        if (!IsForced || _requestKeys is not [var key] || _request.StartVersion < region.GcSafePoint)
+            return null;
+        if (commit.FindDecidedWrite(reader, key) is not { } pending || pending.Write.StartTs == _request.StartVersion)
+            return null;
+
+        var writes = new TxnWriteBatch();
+        var result = Lock(reader, writes, key, _request.Mutations[0].Assertion == Assertion.NotExist, pending);
+        var value = ReadValue(reader, key, result);
+        // Only the request itself can reserve memory for a large response.
+        if (writes.IsEmpty || value.Length > RequestScope.UnreservedBytes)
+            return null;
+        var response = new PessimisticLockResponse();
+        Add(response, result, value);
+        return new TxnDecision.Respond(response, writes);
+    }
+
     /// <summary>
     /// Waits for the first lock. The refusal names further locks of other transactions, so that the client can resolve
     /// them together if those transactions are dead.
@@ -118,9 +138,16 @@ internal sealed class PessimisticLock : TxnCommand
         return new TxnDecision.WaitForLock(key, _request.StartVersion, found, refusal, timeout, then);
     }
 
-    private Result Lock(MvccReader reader, TxnWriteBatch writes, ByteString key, bool mustNotExist)
+    /// <param name="pending">The key's newest record, a put or a delete, if the reader doesn't have it yet.</param>
+    private Result Lock(
+        MvccReader reader,
+        TxnWriteBatch writes,
+        ByteString key,
+        bool mustNotExist,
+        CommittedWrite? pending = null
+    )
     {
-        var newest = reader.SeekWrite(key.Span, ulong.MaxValue);
+        var newest = pending ?? reader.SeekWrite(key.Span, ulong.MaxValue);
         var conflict = newest?.CommitTs > _request.ForUpdateTs ? newest : null;
         if (conflict is not null && !IsForced)
             return Conflict(key, conflict.Value);
@@ -134,10 +161,13 @@ internal sealed class PessimisticLock : TxnCommand
                 return Result.Fail(KeyErrors.Abort(key, _request.StartVersion, ErrorTexts.PessimisticLockRolledBack));
         }
 
-        var put =
-            newest is { } last && (ReadTs != 0 || conflict is not null)
-                ? reader.FindPut(key.Span, last.CommitTs, ulong.MaxValue)
-                : null;
+        var put = newest switch
+        {
+            null => null,
+            _ when ReadTs == 0 && conflict is null => null,
+            { Write.Kind: var kind } when pending is not null => kind == WriteKind.Put ? pending : null,
+            { CommitTs: var commitTs } => reader.FindPut(key.Span, commitTs, ulong.MaxValue),
+        };
         // After a conflict the client has to read again, whether it expected the key to exist or not.
         if (put is not null && mustNotExist)
             return conflict is { } newer ? Conflict(key, newer) : Result.Fail(KeyErrors.AlreadyExists(key));

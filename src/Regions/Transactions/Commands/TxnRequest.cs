@@ -58,8 +58,8 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 
     public override bool MayDeadlock => message is not PessimisticLockRequest { IsFirstLock: true, Mutations.Count: 1 };
 
-    public override TimeSpan TimeoutAfterHandover =>
-        TimeSpan.FromMilliseconds((message as PessimisticLockRequest)?.WaitTimeoutAfterHandover ?? 0);
+    public override TimeSpan TimeoutAfterNewOwner =>
+        TimeSpan.FromMilliseconds((message as PessimisticLockRequest)?.WaitTimeoutAfterNewOwner ?? 0);
 
     public override ulong ReleasingStartTs => message is PessimisticRollbackRequest given ? given.StartVersion : 0;
 
@@ -80,7 +80,20 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
         // Without memory, the response becomes an error, so the command must neither write nor wait.
         if (!scope.TryReserveRow(MemoryOfLocks(response)))
             _decision = new TxnDecision.Respond(Protocol.ResponseTypeLookup.ResponseTo(message));
+        else if (
+            NextOwner is TxnRequest next
+            && _command is Commit commit
+            && response is CommitResponse { Error: null }
+        )
+            Handover = next.Follow(commit, reader, region);
     }
+
+    /// <summary>Decides this waiting request on the commit's thread, without changing it.</summary>
+    private LockHandover? Follow(Commit commit, MvccReader reader, Region region) =>
+        message is PessimisticLockRequest { Mutations.Count: 1 } wanted
+        && new PessimisticLock(wanted).DecideAfter(commit, reader, region) is { } granted
+            ? new LockHandover(this, Write(granted.Writes), granted.Response)
+            : null;
 
     /// <summary>Returns the memory of the locks that a response reports, which can far exceed its request.</summary>
     private static int MemoryOfLocks(IMessage? response) =>
@@ -163,6 +176,8 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
         refusal.Errors.Add(new KeyError { Deadlock = deadlock });
         _response = refusal;
     }
+
+    public override void Granted(LockHandover handover) => _response = handover.Response;
 
     public override void Fail(Error error) => scope.Responder.Respond(RequestScope.Fail(message, error));
 
