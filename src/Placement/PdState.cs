@@ -61,6 +61,7 @@ internal sealed class PdState
     private readonly PlacementRules _placement = new();
     private readonly OperatorTable _operators = new();
     private readonly ReplicaHealth _health = new();
+    private readonly CopysetTable _copysets = new();
     private readonly ImportTable _imports = new();
     private readonly SchedulerTable _schedulers;
     private readonly MaxReplicasSetting _replicas;
@@ -122,7 +123,16 @@ internal sealed class PdState
         On<ChangePlacementRuleRequest, ChangePlacementRuleResponse>(rules.Change);
 
         var boundaries = new RequiredSplitKeys(_cluster, _keyspaces, _placement, config.SplitsKeyspaces);
-        var views = new ClusterViewFactory(_stores, Regions, _operators, _settings, _placement, boundaries, _health);
+        var views = new ClusterViewFactory(
+            _stores,
+            Regions,
+            _operators,
+            _settings,
+            _placement,
+            boundaries,
+            _health,
+            _copysets
+        );
         var merges = new MergeChecker(config.SplitBytes, config.SplitRows);
         _schedulers = new SchedulerTable(config.Schedulers);
         _controller = new OperatorController(_cluster, _ids, _stores, Regions, _operators, views, boundaries, merges);
@@ -588,6 +598,9 @@ internal sealed class PdState
             case SchedulerChanged changed:
                 _schedulers.Apply(changed);
                 break;
+            case CopysetsChanged changed:
+                _copysets.Replace(changed.Copysets);
+                break;
             case PlacementRuleChanged changed:
                 _placement.Apply(changed);
                 break;
@@ -646,6 +659,7 @@ internal sealed class PdState
             AreReplicasAutomatic = _replicas.IsAutomatic,
             Settings = { _settings.Changes },
             Schedulers = { _schedulers.Changes },
+            Copysets = { _copysets.All },
             PlacementRules = { _placement.All.Where(rule => !rule.IsDefault) },
             RuleGroups = { _placement.Groups },
             LacksDefaultRule = _placement.LacksDefault,
@@ -681,6 +695,7 @@ internal sealed class PdState
             _settings.Apply(setting);
         foreach (var scheduler in snapshot.Schedulers)
             _schedulers.Apply(scheduler);
+        _copysets.Replace(snapshot.Copysets);
         _placement.Restore(snapshot.PlacementRules, snapshot.RuleGroups, snapshot.LacksDefaultRule);
         foreach (var verdict in snapshot.Verdicts)
             _health.Apply(verdict);

@@ -29,6 +29,7 @@ internal sealed class ClusterView(
     PlacementRules placement,
     RequiredSplitKeys boundaries,
     ReplicaHealth health,
+    CopysetTable copysets,
     LeaderConstraints rules,
     HashSet<string> wellPlaced,
     TimeSpan now,
@@ -49,6 +50,8 @@ internal sealed class ClusterView(
     private double? _meanLeaderScore;
     private double? _meanRegionScore;
     private double? _meanPeerSize;
+    private double? _meanStoreSize;
+    private double? _meanWrites;
     private double? _meanQuietWrites;
 
     public StoreTable Stores => stores;
@@ -58,6 +61,8 @@ internal sealed class ClusterView(
     public OperatorTable Operators => operators;
 
     public ReplicaHealth Health => health;
+
+    public CopysetTable Copysets => copysets;
 
     public SchedulingConfig Config => config;
 
@@ -107,6 +112,13 @@ internal sealed class ClusterView(
     public double MeanPeerSize =>
         _meanPeerSize ??= UpStores.Sum(id => (double)regions.On(id).Size) / Math.Max(1, UpStores.Sum(regions.PeersOn));
 
+    /// <summary>The mean size in bytes of all peers on a store that is up.</summary>
+    public double MeanStoreSize =>
+        _meanStoreSize ??= UpStores.Select(id => (double)regions.On(id).Size).DefaultIfEmpty().Average();
+
+    /// <summary>The mean write load of the stores that are up.</summary>
+    public double MeanWrites => _meanWrites ??= Mean(id => regions.On(id).Writes);
+
     /// <summary>
     /// The mean <see cref="LeaderScore"/> of the stores that are up. Stores with the weight 0 don't count.
     /// </summary>
@@ -131,7 +143,8 @@ internal sealed class ClusterView(
     private double Mean(Func<ulong, double> score) =>
         UpStores.Select(score).Where(s => s < HighestScore).DefaultIfEmpty(0).Average();
 
-    private double ShareOf(ulong storeId) =>
+    /// <summary>Returns the store's region weight times its capacity in proportion to the mean.</summary>
+    public double ShareOf(ulong storeId) =>
         stores.PolicyOf(storeId).RegionWeight
         * (stores.StatsOf(storeId) is { Capacity: > 0 and var capacity } ? capacity / MeanCapacity : 1);
 
@@ -151,8 +164,12 @@ internal sealed class ClusterView(
             .DefaultIfEmpty(1)
             .Average();
 
-    private (double Leaders, double Peers, double Size) Expected(ulong storeId) =>
-        (_expected ??= new OperatorInfluence(operators, regions)).On(storeId);
+    private (double Leaders, double Peers, double Size) Expected(ulong storeId) => Influence.On(storeId);
+
+    private OperatorInfluence Influence => _expected ??= new OperatorInfluence(operators, regions);
+
+    /// <inheritdoc cref="OperatorInfluence.PlannedOn"/>
+    public int PlannedPeers(ulong storeId) => Influence.PlannedOn(storeId);
 
     // ---- Whether a store can get peers and leaders
 

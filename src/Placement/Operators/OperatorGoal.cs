@@ -53,6 +53,12 @@ internal sealed record OperatorGoal(ulong RegionId, string Kind, string Reason, 
     public IReadOnlyList<ulong> OriginalStores { get; init; } = [];
 
     /// <summary>
+    /// For each store that gets a voter, the store whose voter leaves in the same step, so that the region stays
+    /// isolated between the steps. Null if any voter may leave.
+    /// </summary>
+    public IReadOnlyDictionary<ulong, ulong>? Replacements { get; init; }
+
+    /// <summary>
     /// The stores whose replica is damaged or wrong. It must not lead, because new replicas are copies of the leader's.
     /// </summary>
     public IReadOnlyList<ulong> Unhealthy { get; init; } = [];

@@ -9,6 +9,7 @@ namespace TiKvActors.Placement.Operators;
 internal sealed class OperatorInfluence
 {
     private readonly Dictionary<ulong, (double Leaders, double Peers, double Size)> _stores = [];
+    private readonly Dictionary<ulong, int> _planned = [];
 
     public OperatorInfluence(OperatorTable operators, RegionTable regions)
     {
@@ -21,6 +22,9 @@ internal sealed class OperatorInfluence
 
     public (double Leaders, double Peers, double Size) On(ulong storeId) => _stores.GetValueOrDefault(storeId);
 
+    /// <summary>Returns the number of peers that operators have yet to add to the store.</summary>
+    public int PlannedOn(ulong storeId) => _planned.GetValueOrDefault(storeId);
+
     public void Add(OperatorGoal goal, TrackedRegion info)
     {
         if (goal.Leader != 0 && info.Leader is { } leader && leader.StoreId != goal.Leader)
@@ -32,7 +36,11 @@ internal sealed class OperatorInfluence
         if (goal.Stores.Count == 0)
             return;
         foreach (var storeId in goal.Stores.Concat(goal.Learners).Where(id => !info.Region.HasPeerOn(id)))
+        {
             Change(storeId, peers: 1, size: info.BalancedSize);
+            _planned[storeId] = PlannedOn(storeId) + 1;
+        }
+
         foreach (var peer in info.Region.Peers.Where(p => Leaves(p, goal)))
             Change(peer.StoreId, peers: -1, size: -(double)info.BalancedSize);
     }

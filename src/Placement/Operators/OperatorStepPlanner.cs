@@ -63,17 +63,19 @@ internal sealed class OperatorStepPlanner(StoreTable stores, bool removesExtraRe
             return OperatorStep.None;
         var voters = region.Peers.Where(p => p.Role == PeerRole.Voter).OrderBy(p => p.StoreId).ToList();
         var wanted = goal.Stores.Count > 0 ? goal.Stores : [.. voters.Select(p => p.StoreId)];
-        // A dead voter is replaced first, and the leader last.
-        var leaving = voters
-            .Where(p => !wanted.Contains(p.StoreId))
-            .OrderBy(p => p.Id == leader.Id)
-            .ThenBy(p => stores.IsAlive(p.StoreId, now))
-            .ToList();
         var missing = wanted.Where(id => voters.All(p => p.StoreId != id)).ToList();
         var learners = region.Peers.Where(p => p.Role == PeerRole.Learner).ToList();
         var ready = learners.Find(p =>
             missing.Contains(p.StoreId) && !IsPending(p, pending) && stores.IsUp(p.StoreId, now)
         );
+        var replaced = ready is null ? null : goal.Replacements?.GetValueOrDefault(ready.StoreId);
+        // A dead voter is replaced first, and the leader last.
+        var leaving = voters
+            .Where(p => !wanted.Contains(p.StoreId))
+            .OrderBy(p => p.Id == leader.Id)
+            .ThenBy(p => stores.IsAlive(p.StoreId, now))
+            .ThenBy(p => p.StoreId != replaced)
+            .ToList();
 
         if (goal.Unhealthy.Count > 0)
             pending = [.. pending, .. region.Peers.Where(p => goal.Unhealthy.Contains(p.StoreId))];

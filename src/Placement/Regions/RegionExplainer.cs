@@ -126,6 +126,8 @@ internal sealed class RegionExplainer(
             var isWorthIt = movesLeader
                 ? BalanceLeader.IsWorthIt(view, source, target)
                 : BalanceRegion.IsWorthIt(view, info, source, target, tolerance);
+            if (isWorthIt && !movesLeader && BalanceRegion.StaysForCopyset(view, info, source, target))
+                return "it is in another copyset, to which only all voters together would move";
             return isWorthIt ? "" : $"a move from store {source} would not improve the balance";
         }
     }

@@ -81,6 +81,10 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
             || Match(others.Append(storeId), isolates: true).Contains(storeId)
         );
 
+    /// <summary>Returns whether a replica may move between two stores, and is no less isolated afterwards.</summary>
+    public bool CanReplace(ulong source, ulong target, List<ulong> others) =>
+        Takes(target, others) && Distance(target, others) >= Distance(source, others);
+
     /// <summary>Returns why <see cref="HasRoom"/> is false; empty if it is true.</summary>
     public string CheckFits(ulong storeId, IEnumerable<ulong> others)
     {

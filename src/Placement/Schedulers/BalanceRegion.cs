@@ -29,35 +29,27 @@ internal sealed class BalanceRegion : IScheduler
         var highest = stores[0];
         var lowest = stores[^1];
         var targets = stores.Where(s => view.CheckAcceptsPeers(s.Id).Length == 0).OrderBy(s => s.Score).ToList();
+        if (targets.Count > 0 && ReturnStray(view, targets[0].Id, random) is { } returning)
+            return new SchedulerProposal(returning, returning.Reason);
         // Most stores may have reached their limits, which are the same for all regions of the same cost.
         var open = new Dictionary<double, List<(ulong Id, double Score)>>();
         foreach (var (source, score) in stores.TakeWhile(s => s.Score > lowest.Score + tolerance))
         {
-            // Moving a follower doesn't interrupt service.
-            foreach (
-                var info in view.Pick(view.Regions.On(source).Peers, random).OrderBy(r => r.Leader!.StoreId == source)
-            )
+            // Stray voters have to move anyway. Moving a follower doesn't interrupt service.
+            var picked = view.Pick(view.Regions.On(source).Peers, random)
+                .OrderBy(r =>
+                    (r.Voters.Count(id => view.Copysets.ArePartners(source, id)), r.Leader!.StoreId == source)
+                );
+            foreach (var info in picked)
             {
                 var cost = StoreLimits.CostOf(info.BalancedSize);
                 if (!open.TryGetValue(cost, out var lower))
                     open[cost] = lower = UnthrottledTargets(view, targets, info.BalancedSize);
-                var target = lower
-                    .TakeWhile(s => score > s.Score + tolerance)
-                    .Select(s => s.Id)
-                    .FirstOrDefault(id =>
-                        CheckCanMove(view, info, source, id).Length == 0
-                        && HotRegionScheduler.CheckTargetLoad(view, info, source, id, areReads: false).Length == 0
-                    );
-                if (target == 0 || !IsWorthIt(view, info, source, target, tolerance))
-                    continue;
-                var goal = this.MoveGoal(
-                    Name,
-                    info,
-                    source,
-                    target,
-                    $"store {source} has the score {score:0}, and store {target} has {view.RegionScore(target):0}"
-                );
-                return new SchedulerProposal(goal, goal.Reason);
+                var emptier = lower.TakeWhile(s => score > s.Score + tolerance).Select(s => s.Id);
+                var partners = emptier.Where(id => view.Copysets.ArePartners(source, id));
+                var goal = Propose(view, info, source, emptier) ?? Propose(view, info, source, partners);
+                if (goal is not null)
+                    return new SchedulerProposal(goal, goal.Reason);
             }
         }
 
@@ -71,6 +63,63 @@ internal sealed class BalanceRegion : IScheduler
                 ? $"not balanced: {scores}. {blocker}"
                 : $"balanced: {scores}"
         );
+    }
+
+    /// <summary>
+    /// Fills the emptiest store with the voters that its partners' regions have outside their copyset, as after the
+    /// replacement of a store. Any other region would bring data to the partners, too, which have enough.
+    /// </summary>
+    private OperatorGoal? ReturnStray(ClusterView view, ulong target, Random random)
+    {
+        if (view.Copysets.Of(target) is not { } copyset)
+            return null;
+        var partner = copyset.StoreIds.MaxBy(id => view.RegionScore(id));
+        foreach (var info in view.Pick(view.Regions.On(partner).Peers, random))
+        {
+            var strays = info.Voters.Except(copyset.StoreIds).ToList();
+            if (strays is [var source] && Propose(view, info, source, [target]) is { } goal)
+                return goal;
+        }
+
+        return null;
+    }
+
+    /// <summary>Proposes a move to the first of the stores that can take the peer; null if it isn't worth it.</summary>
+    private OperatorGoal? Propose(ClusterView view, TrackedRegion info, ulong source, IEnumerable<ulong> targets)
+    {
+        var target = targets.FirstOrDefault(id =>
+            CheckCanMove(view, info, source, id).Length == 0
+            && HotRegionScheduler.CheckTargetLoad(view, info, source, id, areReads: false).Length == 0
+        );
+        if (target == 0 || !IsWorthIt(view, info, source, target, ToleranceOf(view)))
+            return null;
+        if (PlanCopysetMove(view, info, source, target) is { } move)
+            return move.IsThrottled ? null : move.ToGoal(Name, Reason());
+        return StaysForCopyset(view, info, source, target) ? null : this.MoveGoal(Name, info, source, target, Reason());
+
+        string Reason() =>
+            $"store {source} has the score {view.RegionScore(source):0}, "
+            + $"and store {target} has {view.RegionScore(target):0}";
+    }
+
+    /// <summary>Plans to move the whole region to the target's copyset; null unless that improves balance.</summary>
+    private static CopysetMove? PlanCopysetMove(ClusterView view, TrackedRegion info, ulong source, ulong target)
+    {
+        if (view.Copysets.Of(source) is null || view.Copysets.Of(target) is not { } copyset)
+            return null;
+        if (view.Copysets.ArePartners(source, target) || !info.Voters.Contains(source))
+            return null;
+        var move = CopysetMove.Plan(view, info, copyset);
+        return move is { Overfills: false } && move.Gain > ToleranceOf(view) ? move : null;
+    }
+
+    /// <summary>Returns whether the peer would become a stray voter, for too small a gain in balance.</summary>
+    public static bool StaysForCopyset(ClusterView view, TrackedRegion info, ulong source, ulong target)
+    {
+        var before = view.Copysets.CountStrays([.. info.Voters]);
+        var after = view.Copysets.CountStrays([.. info.Voters.Select(id => id == source ? target : id)]);
+        return after > before
+            && CopysetMove.GainOf(view, info, source, target) <= CopysetMove.PenaltyOf(view, info) + ToleranceOf(view);
     }
 
     /// <summary>Explains why a region that should move between the stores is blocked; null if none is found.</summary>
@@ -146,8 +195,6 @@ internal sealed class BalanceRegion : IScheduler
         // The operator would be replaced immediately.
         if (info.Voters.Count() < view.VoterFit(info.Region).Wanted)
             return "the region lacks a replica, which has priority";
-        return !fit.Takes(target, others) || fit.Distance(target, others) < fit.Distance(source, others)
-            ? "it is closer to the region's other stores"
-            : "";
+        return fit.CanReplace(source, target, others) ? "" : "it is closer to the region's other stores";
     }
 }

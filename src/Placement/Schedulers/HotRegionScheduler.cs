@@ -88,6 +88,17 @@ internal sealed class HotRegionScheduler(bool areReads) : IScheduler
     }
 
     /// <summary>
+    /// Returns whether hot-write would not reverse the move of a peer: it evens out the load, or leaves both stores
+    /// close to the mean.
+    /// </summary>
+    public static bool ToleratesMove(ClusterView view, TrackedRegion info, ulong source, ulong target) =>
+        CheckTargetLoad(view, info, source, target, areReads: false).Length == 0
+        || (
+            view.ExpectedWrites(target) + info.WriteLoad <= (1 + Tolerance / 2) * view.MeanWrites
+            && view.ExpectedWrites(source) - info.WriteLoad >= (1 - Tolerance / 2) * view.MeanWrites
+        );
+
+    /// <summary>
     /// Returns a store's load. By its current writes, a store that is being filled would get so many hot regions that
     /// some would have to return.
     /// </summary>

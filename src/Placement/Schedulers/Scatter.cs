@@ -42,6 +42,7 @@ internal sealed class Scatterer
                 .MinBy(id =>
                     (
                         -fit.Distance(id!.Value, chosen),
+                        !chosen.Exists(other => view.Copysets.ArePartners(id.Value, other)),
                         _peers.GetValueOrDefault(id.Value),
                         !before.Contains(id.Value),
                         id.Value

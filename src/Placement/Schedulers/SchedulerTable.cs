@@ -1,4 +1,5 @@
 using TiKvActors.Placement.Operators;
+using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 
@@ -55,6 +56,7 @@ internal sealed class SchedulerTable
         BalanceLeader.Name,
         BalanceRegion.Name,
         ScatterRange.Name,
+        CopysetScheduler.Name,
         // A merge needs two regions without an operator, and the shuffles would leave it none.
         RandomMerge.Name,
         ShuffleLeader.Name,
@@ -108,7 +110,7 @@ internal sealed class SchedulerTable
         return active;
     }
 
-    private static IScheduler New(Scheduler description) =>
+    private IScheduler New(Scheduler description) =>
         description.Name switch
         {
             BalanceLeader.Name => new BalanceLeader(),
@@ -118,11 +120,18 @@ internal sealed class SchedulerTable
             EvictLeader.Name => new EvictLeader(description.StoreId),
             GrantLeader.Name => new GrantLeader(description.StoreId),
             ScatterRange.Name => new ScatterRange(description.StartKey, description.EndKey),
+            CopysetScheduler.Name => new CopysetScheduler(IsScattered),
             RandomMerge.Name => new RandomMerge(),
             ShuffleLeader.Name => new ShuffleLeader(),
             ShuffleRegion.Name => new ShuffleRegion(),
             var name => throw new ArgumentException($"there is no scheduler {name}: use {string.Join(", ", Names)}"),
         };
+
+    private bool IsScattered(TrackedRegion info) =>
+        _active.Keys.Any(s =>
+            s.Name == ScatterRange.Name
+            && KeyRanges.Overlaps(s.StartKey, s.EndKey, info.Region.StartKey, info.Region.EndKey)
+        );
 
     /// <returns>Why the scheduler can't be added; null if it can.</returns>
     public static string? Validate(Scheduler? scheduler, Func<ulong, bool> isStore)
@@ -142,7 +151,7 @@ internal sealed class SchedulerTable
 
     /// <summary>Returns the leader constraints of degraded stores, and of the schedulers that are not paused.</summary>
     /// <param name="wall">Unix milliseconds.</param>
-    internal LeaderConstraints LeaderRulesAt(Tables.StoreTable stores, long wall)
+    internal LeaderConstraints LeaderRulesAt(StoreTable stores, long wall)
     {
         var rules = new LeaderConstraints();
         // A degraded store moves its leaders itself. PD only has to keep them away.

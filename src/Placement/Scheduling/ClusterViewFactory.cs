@@ -15,7 +15,8 @@ internal sealed class ClusterViewFactory(
     RuntimeSettings settings,
     PlacementRules placement,
     RequiredSplitKeys boundaries,
-    ReplicaHealth health
+    ReplicaHealth health,
+    CopysetTable copysets
 )
 {
     private readonly StoreLimits _limits = new();
@@ -57,6 +58,7 @@ internal sealed class ClusterViewFactory(
             placement,
             boundaries,
             health,
+            copysets,
             LeaderConstraints,
             _wellPlaced,
             now,

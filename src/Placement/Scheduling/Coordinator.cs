@@ -2,6 +2,7 @@ using Google.Protobuf;
 using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Schedulers;
 using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Placement.Scheduling;
 
@@ -49,6 +50,13 @@ internal sealed class Coordinator(
         views.RefreshExpectedChanges();
         patrol.Run(events, mergesRegions: !isRecovering, now);
         views.LeaderConstraints = schedulers.LeaderRulesAt(stores, wall);
+        if (ReassignCopysets(now) is { } changed)
+        {
+            // The schedulers run again when the event has been applied.
+            events.Add(changed);
+            return events;
+        }
+
         foreach (var scheduler in schedulers.All.Where(s => s.PausedUntil <= wall && s.DueAt <= now))
         {
             if (WaitReason(scheduler.Algorithm, isRecovering, now) is { } reason)
@@ -72,6 +80,15 @@ internal sealed class Coordinator(
         stores.SkipSuspension(gap);
         operators.SkipSuspension(gap);
         _lastRun = now;
+    }
+
+    /// <returns>Null if the copysets stay as they are.</returns>
+    private CopysetsChanged? ReassignCopysets(TimeSpan now)
+    {
+        var view = views.Cached(now);
+        var isEnabled = schedulers.Find(new Scheduler { Name = CopysetScheduler.Name }) is not null;
+        var wanted = isEnabled ? new CopysetAssigner(view).Assign() : [];
+        return wanted.SequenceEqual(view.Copysets.All) ? null : new CopysetsChanged { Copysets = { wanted } };
     }
 
     /// <returns>Null if the scheduler may run.</returns>

@@ -344,6 +344,7 @@ internal static class Manifests
         ("dCV", ClusterVersionChanged.Descriptor),
         ("dSE", SettingChanged.Descriptor),
         ("dSD", SchedulerChanged.Descriptor),
+        ("dCS", CopysetsChanged.Descriptor),
         ("dVC", VerdictChanged.Descriptor),
         ("dPR", PlacementRuleChanged.Descriptor),
         ("dIM", ImportChanged.Descriptor),

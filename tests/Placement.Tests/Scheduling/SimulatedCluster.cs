@@ -477,6 +477,7 @@ internal sealed class SimulatedCluster
     {
         if (
             LosesSteps
+            || !_regions.ContainsKey(region.Config.Id)
             || step.TargetPeer?.StoreId != region.Leader
             || !step.RegionEpoch.Equals(region.Config.RegionEpoch)
         )
