@@ -26,12 +26,19 @@ internal static class MeasureCommands
             WatchBenchCommand.Create(),
             FailoverCommand.Create(),
             ManyRegionsCommand.Create(),
+            NineNodesCommand.Create(),
             ScaleCommand.Create(),
             OverloadCommand.Create(),
             SitesCommand.Create()
         );
         measure.AddGroup("Measure a running cluster", SqlCommand.Create(), JournalsCommand.Create());
-        measure.AddGroup("Measure one component", PdCommand.Create(), ScansCommand.Create(), RemotingCommand.Create());
+        measure.AddGroup(
+            "Measure one component",
+            PdCommand.Create(),
+            CopysetsCommand.Create(),
+            ScansCommand.Create(),
+            RemotingCommand.Create()
+        );
         var root = new Command("tkv")
         {
             new HelpOption(),

@@ -18,6 +18,12 @@ internal sealed record LargeClusterOptions(int Regions, int Stores, int Seed)
 {
     public SchedulingConfig Scheduling { get; init; } = new();
 
+    /// <summary>Whether PD has the scheduler of that name. The regions are scattered at first in any case.</summary>
+    public bool HasCopysets { get; init; }
+
+    /// <summary>How fast a store sends snapshots, and how fast it receives them.</summary>
+    public double SnapshotBytesPerSecond { get; init; } = 1 << 30;
+
     /// <summary>How often leaders report their regions (<c>tikv.store.region-heartbeat-interval</c>).</summary>
     public TimeSpan RegionHeartbeatInterval { get; init; } = TimeSpan.FromSeconds(10);
 
@@ -70,7 +76,6 @@ internal sealed class LargeCluster
     private const int IdsPerRegion = 1 + Replicas;
 
     private const int MaxHeartbeats = 4096;
-    private const double SnapshotBytesPerSecond = 1 << 30;
     private static readonly TimeSpan _storeInterval = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan _scheduleInterval = TimeSpan.FromMilliseconds(200);
 
@@ -100,9 +105,11 @@ internal sealed class LargeCluster
     private readonly List<long> _sizes = [];
     private readonly List<long> _leaders = [];
     private readonly List<TimeSpan> _receivesUntil = [];
+    private readonly List<TimeSpan> _sendsUntil = [];
     private readonly TimeSpan[] _cpu = new TimeSpan[Enum.GetValues<PdWork>().Length];
     private readonly HashSet<(int Region, ulong Store)> _left = [];
     private readonly HashSet<(int Region, ulong Store)> _led = [];
+    private readonly HashSet<ulong> _removed = [];
     private long _order;
 
     public LargeCluster(LargeClusterOptions options)
@@ -116,6 +123,8 @@ internal sealed class LargeCluster
             Schedulers = [BalanceLeader.Name, BalanceRegion.Name, HotRegionScheduler.Reads, HotRegionScheduler.Writes],
             SplitsKeyspaces = true,
         };
+        if (options.HasCopysets)
+            config = config with { Schedulers = [.. config.Schedulers, CopysetScheduler.Name] };
         _pd = new PdState(config, ByteString.CopyFromUtf8("simulation"));
         Persist(_pd.Start(ClusterInitialization.New(config, Cluster)));
         AddStores(options.Stores);
@@ -161,6 +170,17 @@ internal sealed class LargeCluster
 
     public IReadOnlyList<long> LeadersOfStores => _leaders;
 
+    /// <summary>Returns the number of pairs of stores whose failure would leave a region without a majority.</summary>
+    public static int CountPairs(IEnumerable<Region> regions) =>
+        regions
+            .Select(region => region.StoreIds().ToList())
+            .SelectMany(stores => stores.SelectMany(a => stores.Where(b => a < b).Select(b => (a, b))))
+            .Distinct()
+            .Count();
+
+    public IEnumerable<Region> ListRegions(bool withBusy) =>
+        _regions.Where((_, index) => withBusy || !IsBusy(index)).Select(r => Region.Parser.ParseFrom(r.Config));
+
     private static RequestHeader Header => new() { ClusterId = Cluster };
 
     /// <summary>The CPU time that PD has used.</summary>
@@ -184,6 +204,7 @@ internal sealed class LargeCluster
             _sizes.Add(0);
             _leaders.Add(0);
             _receivesUntil.Add(Now);
+            _sendsUntil.Add(Now);
             Ask<PutStoreResponse>(
                 PdWork.Changes,
                 new PutStoreRequest
@@ -195,6 +216,13 @@ internal sealed class LargeCluster
             // The stores don't report at the same time.
             At(Now + _storeInterval * _random.NextDouble(), () => ReportStore(id));
         }
+    }
+
+    /// <summary>Removes a store. It hands over its leaders first, so like a lost store it sends no snapshots.</summary>
+    public void RemoveStore(ulong id)
+    {
+        _removed.Add(id);
+        Ask<RemoveStoreResponse>(PdWork.Changes, new RemoveStoreRequest { Header = Header, StoreId = id });
     }
 
     /// <summary>Tells PD about all regions, as after an upgrade from an empty PD.</summary>
@@ -259,6 +287,8 @@ internal sealed class LargeCluster
 
     private void ReportStore(ulong id)
     {
+        if (_removed.Contains(id) && _sizes[(int)id - 1] == 0)
+            return;
         var stats = _stores[(int)id - 1];
         stats.Available = stats.Capacity - (ulong)_sizes[(int)id - 1];
         Ask<StoreHeartbeatResponse>(PdWork.Heartbeats, new StoreHeartbeatRequest { Header = Header, Stats = stats });
@@ -321,9 +351,11 @@ internal sealed class LargeCluster
     }
 
     /// <summary>One region of a hundred is busy.</summary>
+    private static bool IsBusy(int index) => index % 100 == 0;
+
     private RegionStatistics StatisticsOf(int index)
     {
-        var load = index % 100 == 0 ? 400ul << 10 : 1ul << 10;
+        var load = IsBusy(index) ? 400ul << 10 : 1ul << 10;
         var millis = (ulong)_options.RegionHeartbeatInterval.TotalMilliseconds;
         return new RegionStatistics
         {
@@ -437,15 +469,21 @@ internal sealed class LargeCluster
         var size = _regions[index].Size;
         _regions[index].Pending = peer.Id;
         _sizes[(int)peer.StoreId - 1] += size;
-        // A store receives one snapshot after the other.
-        ref var receivesUntil = ref CollectionsMarshal.AsSpan(_receivesUntil)[(int)peer.StoreId - 1];
-        receivesUntil =
-            (receivesUntil > Now ? receivesUntil : Now) + TimeSpan.FromSeconds(size / SnapshotBytesPerSecond);
-        At(receivesUntil + TimeSpan.FromMilliseconds(200), () =>
+        var sent = Transfer(_sendsUntil, _regions[index].LeaderStore, size);
+        var received = Transfer(_receivesUntil, peer.StoreId, size);
+        At((sent > received ? sent : received) + TimeSpan.FromMilliseconds(200), () =>
         {
             _regions[index].Pending = 0;
             Report([index]);
         });
+    }
+
+    /// <summary>Queues a snapshot behind the others that a store sends, or receives. Returns when it is done.</summary>
+    private TimeSpan Transfer(List<TimeSpan> busyUntil, ulong storeId, uint size)
+    {
+        ref var until = ref CollectionsMarshal.AsSpan(busyUntil)[(int)storeId - 1];
+        until = (until > Now ? until : Now) + TimeSpan.FromSeconds(size / _options.SnapshotBytesPerSecond);
+        return until;
     }
 
     // ---- Regions

@@ -46,6 +46,7 @@ internal static class PdCommand
             DefaultValueFactory = _ => [],
         };
         var csv = new Option<FileInfo?>("--csv") { Description = "File for the balance in each virtual minute" };
+        var copysets = new Option<bool>("--copysets") { Description = "Gather the scattered regions in copysets" };
         var command = new Command("pd", "Measure PD with many regions and simulated stores, in virtual time")
         {
             regions,
@@ -56,6 +57,7 @@ internal static class PdCommand
             heartbeat,
             settings,
             csv,
+            copysets,
         };
         command.SetAction(parsed =>
         {
@@ -69,6 +71,7 @@ internal static class PdCommand
                 new LargeClusterOptions(parsed.GetValue(regions), parsed.GetValue(stores), parsed.GetValue(seed))
                 {
                     Scheduling = scheduling,
+                    HasCopysets = parsed.GetValue(copysets),
                     RegionHeartbeatInterval = TimeSpan.FromSeconds(parsed.GetValue(heartbeat)),
                     CpuTime = ThreadTime.Now,
                 }

@@ -10,14 +10,20 @@ internal sealed class OwnDatabase(ITransactionClient transactions) : IDatabase
     private static readonly ScanOptions _scan = new() { Limit = Workload.ScanLength };
     private static readonly TransactionOptions _pessimistic = new() { Pessimistic = true };
 
-    public Task LoadAsync(CancellationToken cancellation) =>
-        Parallel.ForEachAsync(Accounts.Generate().Chunk(RowsPerLoad), cancellation, async (rows, token) =>
-        {
-            await using var transaction = await transactions.BeginAsync(null, token);
-            foreach (var (key, value) in rows)
-                await transaction.PutAsync(key, value, token);
-            await transaction.CommitAsync(token);
-        });
+    public Task LoadAsync(CancellationToken cancellation) => LoadAsync(Accounts.Count, cancellation);
+
+    public Task LoadAsync(int accounts, CancellationToken cancellation) =>
+        Parallel.ForEachAsync(
+            Accounts.Generate().Take(accounts).Chunk(RowsPerLoad),
+            cancellation,
+            async (rows, token) =>
+            {
+                await using var transaction = await transactions.BeginAsync(null, token);
+                foreach (var (key, value) in rows)
+                    await transaction.PutAsync(key, value, token);
+                await transaction.CommitAsync(token);
+            }
+        );
 
     public Task<byte[]?> ReadAsync(byte[] key, CancellationToken cancellation) =>
         transactions.GetAsync(key, cancellation);
