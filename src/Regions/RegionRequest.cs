@@ -119,6 +119,9 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// <summary>The timestamp at which transactional rows are read; 0 = none, 2^64-1 = the latest.</summary>
     public virtual ulong ReadTs => 0;
 
+    /// <summary>Commits that the read doesn't see get timestamps above this one; 0 and 2^64-1 = any.</summary>
+    public virtual ulong FenceTs => ReadTs;
+
     /// <summary>Set by the peer: the load counters for the response.</summary>
     public RegionLoad? Load { get; set; }
 

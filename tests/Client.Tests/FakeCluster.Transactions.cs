@@ -139,19 +139,22 @@ internal sealed partial class FakeCluster
         var reply = new Reply();
         var read = create(new RequestScope(reply, ApiVersion, int.MaxValue, IRegionEventListener.None));
         Assert.Null(read.CheckKeys(region));
-        if (read.ReadTs != ulong.MaxValue)
-            _maxTs = Math.Max(_maxTs, read.ReadTs);
+        if (read.FenceTs != ulong.MaxValue)
+            _maxTs = Math.Max(_maxTs, read.FenceTs);
         read.Execute(new DataStateSnapshot(_rows.State), region, new MonotonicClock(TimeProvider.System));
         return (IRegionResponse)reply.Response!;
     }
 
-    private GetResponse Get(GetRequest r) =>
-        Read(r.Key, r.Version, r.Context) switch
+    private GetResponse Get(GetRequest r)
+    {
+        _maxTs = Math.Max(_maxTs, r.FenceTs);
+        return Read(r.Key, r.Version, r.Context) switch
         {
             null => new GetResponse { NotFound = true },
             { Error: { } error } => new GetResponse { Error = error },
             var pair => new GetResponse { Value = pair.Value },
         };
+    }
 
     private ScanResponse Scan(Region region, ScanRequest r)
     {

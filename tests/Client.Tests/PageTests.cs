@@ -32,12 +32,7 @@ public sealed class PageTests
     {
         var client = await _cluster.ConnectAsync();
         var options = new ScanOptions { Reverse = isReverse, Limit = size };
-        IKeyReader[] readers =
-        [
-            client.Raw,
-            client.Transactions.ReadCommitted(),
-            await client.Transactions.BeginAsync(),
-        ];
+        IKeyReader[] readers = [client.Raw, client.Transactions, await client.Transactions.BeginAsync()];
         foreach (var reader in readers)
         {
             var pages = new List<string>();

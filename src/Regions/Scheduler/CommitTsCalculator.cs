@@ -88,10 +88,10 @@ internal sealed class CommitTsCalculator(PeerConfig config, WriteTimestampCache 
     /// <summary>Returns the commits in progress that a read has to see.</summary>
     public IEnumerable<LatchedRequest> VisibleTo(ReadRequest read)
     {
-        if (_asyncCommits.Count == 0 || read.ReadTs is 0 or ulong.MaxValue)
+        if (_asyncCommits.Count == 0 || read.FenceTs is 0 or ulong.MaxValue)
             return [];
         return _asyncCommits
-            .Where(c => c.Value <= read.ReadTs && read.MayReadAny(new SortedKeys(c.Key.Keys)))
+            .Where(c => c.Value <= read.FenceTs && read.MayReadAny(new SortedKeys(c.Key.Keys)))
             .Select(c => c.Key);
     }
 

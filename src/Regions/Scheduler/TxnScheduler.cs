@@ -546,7 +546,7 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
     /// </summary>
     public void BeginRead(ReadRequest read)
     {
-        _timestamps.NoteRead(read.ReadTs);
+        _timestamps.NoteRead(read.FenceTs);
         read.MinAppliedIndex = Math.Max(read.MinAppliedIndex, _ingestionIndex);
         if (_timestamps.VisibleTo(read).Any(c => c.MinAppliedIndex == 0))
             region.ProposeOpenBatch();

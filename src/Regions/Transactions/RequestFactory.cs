@@ -308,7 +308,7 @@ internal sealed class RequestFactory(
             (ImportRowsRequest m, _) => m.CommitTs,
             (FenceRegionRequest m, _) => m.Fence.ImportId,
             (_, LatchedRequest latched) => latched.ReadTs,
-            (_, ReadRequest read) => read.ReadTs,
+            (_, ReadRequest read) => read.FenceTs,
             _ => 0ul,
         };
         return CheckTimestamp(timestamp, pdTime.Milliseconds);

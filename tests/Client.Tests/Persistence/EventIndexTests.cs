@@ -133,7 +133,7 @@ public sealed class EventIndexTests
             var link = new FlakyLink(_cluster);
             var process = Open(link);
             await process.WriteAsync("a", 1);
-            var copy = await link.Client.Transactions.ReadCommitted().ScanPrefixAsync("").ToListAsync();
+            var copy = await link.Client.Transactions.ScanPrefixAsync("").ToListAsync();
             _time.Pass(TimeSpan.FromSeconds(30));
             await process.Indexes.NumberAsync(_tag, default);
             await link.Client.Transactions.RunAsync(async transaction =>

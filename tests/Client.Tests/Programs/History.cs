@@ -21,6 +21,8 @@ internal sealed class History
         _versions.AddRange(writes.Select(write => (write.Key, commitTs, write.Value)));
     }
 
+    public ulong NewestOf(string key) => _versions.Where(v => v.Key == key).Max(v => (ulong?)v.CommitTs) ?? 0;
+
     public string? ValueAt(string key, ulong timestamp) =>
         _versions.Where(v => v.Key == key && v.CommitTs <= timestamp).OrderBy(v => v.CommitTs).LastOrDefault().Value;
 

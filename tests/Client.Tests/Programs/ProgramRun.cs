@@ -122,10 +122,12 @@ internal sealed class ProgramRun
     private async Task ReadCommittedAsync(ITransactionClient client)
     {
         var key = AnyKey();
-        var acknowledged = History.Newest;
+        // A batch reads a snapshot. A get is linearizable, but has no place among the timestamps of other keys.
+        var isBatch = OneIn(2);
+        var acknowledged = isBatch ? History.Newest : History.NewestOf(key);
         try
         {
-            var value = await client.ReadCommitted().GetStringAsync(key);
+            var value = isBatch ? (await client.BatchGetAsync([key]))[0].S() : await client.GetStringAsync(key);
             _checks.Add(() =>
                 Assert.True(
                     value == History.ValueAt(key, acknowledged) || History.Writes(key, acknowledged).Contains(value),

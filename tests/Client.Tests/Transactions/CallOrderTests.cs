@@ -105,7 +105,7 @@ public class CallOrderTests
                     ),
                 new TransactionOptions { Pessimistic = isPessimistic }
             );
-            var values = await client.Transactions.ReadCommitted().BatchGetAsync(keys);
+            var values = await client.Transactions.BatchGetAsync(keys);
             Assert.Equal(500, values.Count(value => value.S() == "1"));
         }
     }
@@ -236,7 +236,7 @@ public class CallOrderTests
             await Client.RunAsync(transaction =>
                 Task.WhenAll(transaction.PutAsync("a", "0"), transaction.PutAsync("x", "200"))
             );
-            Assert.Equal("200", await Client.ReadCommitted().GetStringAsync("x"));
+            Assert.Equal("200", await Client.GetStringAsync("x"));
         });
 
     /// <summary>Stores would answer the commit of a second writer with the success of the first one.</summary>

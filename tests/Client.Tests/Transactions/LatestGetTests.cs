@@ -19,7 +19,7 @@ public class LatestGetTests
     }
 
     [Fact]
-    public async Task Read_committed_fences_a_delayed_commit_whose_deadline_has_passed()
+    public async Task Get_fences_a_delayed_commit_whose_deadline_has_passed()
     {
         await using var tikv = await _cluster.ConnectAsync();
         await using var late = await tikv.Transactions.BeginAsync();
@@ -29,7 +29,8 @@ public class LatestGetTests
             if (request is not PrewriteRequest)
                 return null;
             _cluster.PdClockOffset += TimeSpan.FromHours(2);
-            Assert.Null(await tikv.Transactions.ReadCommitted().GetAsync("a", attempt));
+            await tikv.Admin.GetTimestampAsync(attempt);
+            Assert.Null(await tikv.Transactions.GetAsync("a", attempt));
             return null;
         };
         var oneHour = (ulong)Protocol.TimestampLayout.Compose(3_600_000, 0);

@@ -85,8 +85,8 @@ public sealed class NumberTests
             Assert.Equal(405, await abandoned.GetCounterAsync(counter));
         }
 
-        Assert.Equal(400, await client.ReadCommitted().GetCounterAsync(counter));
-        Assert.Equal(0, await client.ReadCommitted().GetCounterAsync("unused"));
+        Assert.Equal(400, await client.GetCounterAsync(counter));
+        Assert.Equal(0, await client.GetCounterAsync("unused"));
     }
 
     [Theory]
@@ -103,7 +103,7 @@ public sealed class NumberTests
         await additions;
         await transaction.CommitAsync();
 
-        Assert.Equal("200", (await client.ReadCommitted().ScanPrefixAsync("visits").SingleAsync()).ValueString);
+        Assert.Equal("200", (await client.ScanPrefixAsync("visits").SingleAsync()).ValueString);
     }
 
     private async Task<ITransactionClient> ConnectAsync() => (await _cluster.ConnectAsync()).Transactions;

@@ -444,8 +444,7 @@ public class TransactionTests
     public async Task Read_committed_returns_the_latest_version()
     {
         await using var tikv = await _cluster.ConnectAsync();
-        var client = tikv.Transactions;
-        var reads = client.ReadCommitted();
+        var reads = tikv.Transactions;
         _cluster.PutTxn("a", "1");
         Assert.Equal("1", (await reads.GetAsync("a".B())).S());
         _cluster.PutTxn("a", "2");

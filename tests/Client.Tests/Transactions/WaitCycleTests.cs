@@ -137,7 +137,7 @@ public sealed class WaitCycleTests
             var expected = _keys.ToDictionary(key => key, _ => 0);
             await Task.WhenAll(Enumerable.Range(0, 8).Select(WorkAsync));
             foreach (var key in _keys)
-                Assert.Equal(expected[key], await clients[0].ReadCommitted().GetObjectAsync<int>(key));
+                Assert.Equal(expected[key], await clients[0].GetObjectAsync<int>(key));
 
             async Task WorkAsync(int worker)
             {

@@ -6,12 +6,9 @@ namespace TiKvActors.Client;
 /// open concurrently. Thread-safe.
 /// <para>
 /// Its own reads belong to no transaction. Each returns the latest committed values, so two reads may see different
-/// states. <see cref="IKeyReader.GetAsync"/> is linearizable, and takes one round trip unless a transaction is
+/// states (read committed).
+/// <see cref="IKeyReader.GetAsync"/> is linearizable, and takes one round trip unless a transaction is
 /// committing the key. A batch or a scan takes a new <see cref="ISnapshot"/>. All can fail as a snapshot's reads do.
-/// </para>
-/// <para>
-/// Unlike a snapshot, that get doesn't stop a delayed <see cref="ITransaction.CommitBeforeAsync"/> whose deadline has
-/// passed. Read keys that a distributed lock protects in a transaction, or with <see cref="ReadCommitted"/>.
 /// </para>
 /// </summary>
 public interface ITransactionClient : IKeyReader
@@ -74,12 +71,6 @@ public interface ITransactionClient : IKeyReader
     /// <summary>Returns a snapshot of the state at a timestamp.</summary>
     /// <param name="timestamp">A timestamp that PD has already issued. Reads refuse a later one.</param>
     ISnapshot SnapshotAt(ulong timestamp, SnapshotOptions? options = null);
-
-    /// <summary>
-    /// Returns a view that takes a new snapshot for each read. So each read returns the latest committed values, and
-    /// two reads may see different states (isolation level read committed).
-    /// </summary>
-    ISnapshot ReadCommitted();
 
     /// <summary>
     /// Returns the outcome of a transaction whose commit was not answered. The transaction may belong to another

@@ -14,11 +14,17 @@ internal static class LatestGet
             .StartReadAsync(new CallDescription("get of key", key.Memory), cancellationToken)
             .ConfigureAwait(false);
         var requestKey = cluster.RequestKey(key);
-        var response = await cluster.Router.SendAsync<GetResponse>(call, requestKey, NewRequest).ConfigureAwait(false);
-        if (response.Error is null)
-            return response.NotFound ? null : response.Value.ToByteArray();
-        if (response.Error is { Conflict: null, Locked: null })
-            throw KeyErrorConverter.ToException(response.Error, call, cluster.Keys);
+        // TiKV would ignore the fence.
+        if (!cluster.IsTikv)
+        {
+            var response = await cluster
+                .Router.SendAsync<GetResponse>(call, requestKey, NewRequest)
+                .ConfigureAwait(false);
+            if (response.Error is null)
+                return response.NotFound ? null : response.Value.ToByteArray();
+            if (response.Error is { Conflict: null, Locked: null })
+                throw KeyErrorConverter.ToException(response.Error, call, cluster.Keys);
+        }
 
         // A snapshot ignores the locks of later transactions, so the writers of a hot key can't starve it.
         using var now = new Snapshot(cluster, await cluster.TimestampAsync(call).ConfigureAwait(false));
@@ -34,6 +40,7 @@ internal static class LatestGet
                 Context = context,
                 Key = requestKey,
                 Version = ulong.MaxValue,
+                FenceTs = cluster.HighestTimestamp,
             };
         }
     }

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using TiKvActors.Protocol.Routing;
 
@@ -7,24 +8,31 @@ internal sealed class TransactionClient(TxnContext cluster) : ITransactionClient
 {
     public ITikvSerializer Serializer => cluster.Options.Serializer;
 
-    private LatestSnapshot Latest => field ??= new LatestSnapshot(this, Serializer);
-
     public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
         cluster.Telemetry.ObserveAsync("txn.get", (cluster, key, cancellationToken), static get =>
             LatestGet.RunAsync(get.cluster, get.key, get.cancellationToken)
         );
 
-    public Task<IReadOnlyList<byte[]?>> BatchGetAsync(
+    public async Task<IReadOnlyList<byte[]?>> BatchGetAsync(
         IReadOnlyList<TikvBytes> keys,
         CancellationToken cancellationToken = default
-    ) => Latest.BatchGetAsync(keys, cancellationToken);
+    )
+    {
+        using var now = await SnapshotAsync(cancellationToken).ConfigureAwait(false);
+        return await now.BatchGetAsync(keys, cancellationToken).ConfigureAwait(false);
+    }
 
-    public IAsyncEnumerable<Pair> ScanAsync(
+    public async IAsyncEnumerable<Pair> ScanAsync(
         TikvBytes start,
         TikvBytes end,
         ScanOptions? options = null,
-        CancellationToken cancellationToken = default
-    ) => Latest.ScanAsync(start, end, options, cancellationToken);
+        [EnumeratorCancellation] CancellationToken cancellationToken = default
+    )
+    {
+        using var now = await SnapshotAsync(cancellationToken).ConfigureAwait(false);
+        await foreach (var pair in now.ScanAsync(start, end, options, cancellationToken).ConfigureAwait(false))
+            yield return pair;
+    }
 
     public Task<ITransaction> BeginAsync(
         TransactionOptions? options = null,
@@ -68,8 +76,6 @@ internal sealed class TransactionClient(TxnContext cluster) : ITransactionClient
         ArgumentOutOfRangeException.ThrowIfZero(timestamp);
         return new Snapshot(cluster, timestamp, options) { ChecksTimestamp = true };
     }
-
-    public ISnapshot ReadCommitted() => Latest;
 
     public Task<ulong?> FindOutcomeAsync(
         ulong startTimestamp,

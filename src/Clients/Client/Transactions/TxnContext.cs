@@ -57,6 +57,9 @@ internal sealed class TxnContext
     /// <inheritdoc cref="PdClient.IsTikv"/>
     public bool IsTikv => _connection.Pd.IsTikv;
 
+    /// <summary>The highest timestamp that this client has received from PD; 0 if none.</summary>
+    public ulong HighestTimestamp => _connection.Timestamps.Highest;
+
     /// <summary>Cancelled when the client is disposed of.</summary>
     public CancellationToken Closing => _closing.Token;
 
@@ -95,7 +98,7 @@ internal sealed class TxnContext
     /// </exception>
     public async ValueTask CheckIssuedAsync(ulong timestamp, Call call)
     {
-        if (timestamp <= _connection.Timestamps.Highest)
+        if (timestamp <= HighestTimestamp)
             return;
         var now = await TimestampAsync(call).ConfigureAwait(false);
         if (timestamp > now)

@@ -17,6 +17,8 @@ internal sealed class KvGet(GetRequest request, TimeSpan deadline, RequestScope 
 
     public override bool CanRunInline => true;
 
+    public override ulong FenceTs => ReadTs == ulong.MaxValue ? request.FenceTs : ReadTs;
+
     public override ByteString PickKey(Random random) => _key;
 
     public override bool MayReadAny(SortedKeys keys) => keys.Contains(_key);
