@@ -69,7 +69,8 @@ internal static class RollbackAction
             && startTs >= other.MinCommitTs
         )
             writes.PutLock(key, other with { RollbackTs = [.. other.RollbackTs, startTs] });
-        PutRecord(reader, writes, key, startTs, record, isProtected);
+        // The prewrite may still arrive, and doesn't conflict with a commit at its own start timestamp.
+        PutRecord(reader, writes, key, startTs, record, isProtected || record.Overlapped is not null);
         return record;
     }
 
