@@ -46,13 +46,13 @@ internal sealed class CopysetScheduler(Func<TrackedRegion, bool> isScattered) : 
                 break;
         }
 
-        return Nothing(view, _spanning is null ? "it scans the regions" : $"regions outside one copyset: {_spanning}");
+        return Nothing(view, _spanning is null ? "it scans the regions" : $"regions that span copysets: {_spanning}");
     }
 
     private static SchedulerProposal Nothing(ClusterView view, string finding)
     {
         var copysets = view.Copysets.All.Select(copyset => string.Join(' ', copyset.StoreIds.Order()));
-        return SchedulerProposal.Nothing($"{finding}. Copysets: {string.Join(", ", copysets)}");
+        return SchedulerProposal.Nothing($"{finding}. Stores by copyset: {string.Join(", ", copysets)}");
     }
 
     private static string CheckCanBegin(ClusterView view)

@@ -83,6 +83,28 @@ public sealed class WaitCycleTests
         });
 
     [Fact]
+    public void Optimistic_commit_conflicts_instead_of_waiting_for_a_second_owner() =>
+        _time.Run(async () =>
+        {
+            var client = Connect();
+            var first = await client.BeginAsync(_pessimistic);
+            var second = await client.BeginAsync(_pessimistic);
+            await first.LockAsync("a");
+            var optimistic = await Connect().BeginAsync();
+            await PutAsync(optimistic, "a");
+            var commit = optimistic.CommitAsync();
+            await Task.Delay(_moment, _time);
+
+            first.RollBack();
+            await second.LockAsync("a");
+            await Task.Delay(TimeSpan.FromSeconds(2), _time);
+            second.RollBack();
+
+            var conflict = await Assert.ThrowsAsync<WriteConflictException>(() => commit);
+            Assert.Contains("make it pessimistic", conflict.Message);
+        });
+
+    [Fact]
     public void Lock_that_the_same_client_is_releasing_causes_no_conflict() =>
         _time.Run(async () =>
         {

@@ -255,7 +255,7 @@ public sealed class CopysetTests
     }
 
     private static void AssertGathered(SimulatedCluster cluster, string copysets) =>
-        Assert.Equal($"regions outside one copyset: 0. Copysets: {copysets}", Finding(cluster));
+        Assert.Equal($"regions that span copysets: 0. Stores by copyset: {copysets}", Finding(cluster));
 
     private static string Finding(SimulatedCluster cluster) =>
         cluster

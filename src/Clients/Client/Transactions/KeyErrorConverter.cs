@@ -58,12 +58,11 @@ internal static class KeyErrorConverter
     /// <summary>Returns the conflict of a commit that must not wait for a lock.</summary>
     public static WriteConflictException ConflictWithLock(LockInfo held, KeySpace keys)
     {
-        var reason = held.LockType == Op.PessimisticLock ? "is pessimistic" : "began after this one";
-        return new(
-            $"{Describe(held, keys)}, which {reason}: run this one again",
-            UserKey(held.Key, keys),
-            conflictTimestamp: 0
-        );
+        var reason =
+            held.LockType == Op.PessimisticLock
+                ? "is pessimistic: run this one again, or make it pessimistic so that it queues for the key"
+                : "began after this one: run this one again";
+        return new($"{Describe(held, keys)}, which {reason}", UserKey(held.Key, keys), conflictTimestamp: 0);
     }
 
     public static KeyExistsException Exists(ByteString key, KeySpace keys) =>

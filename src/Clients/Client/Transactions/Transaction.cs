@@ -211,7 +211,9 @@ internal sealed class Transaction : ITransaction
     {
         using var running = StartCall();
         ThrowIfReadOnly();
-        new ScanOptions { Limit = limit }.Check(range.Start.Span, range.End.Span);
+        new ScanOptions().Check(range.Start.Span, range.End.Span);
+        if (limit < 1)
+            throw new InvalidRequestException($"limit {limit}: lock at least 1 key");
         if (_locks is null)
             throw new InvalidRequestException(
                 "only a pessimistic transaction can skip locked keys: set TransactionOptions.Pessimistic"

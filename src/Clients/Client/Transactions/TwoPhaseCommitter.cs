@@ -63,6 +63,9 @@ internal sealed class TwoPhaseCommitter
     /// <summary>The pessimistic lock that has made a prewrite fail; null if none.</summary>
     private LockInfo? _yieldedTo;
 
+    /// <summary>The start timestamp of the first pessimistic transaction that a prewrite has met.</summary>
+    private ulong? _firstOwner;
+
     /// <param name="minCommitTs">
     /// A timestamp above all commits that happened before this commit began. 0: the committer gets one from PD.
     /// </param>
@@ -221,7 +224,9 @@ internal sealed class TwoPhaseCommitter
         if (met.LockType == Op.PessimisticLock)
         {
             _onWait(met.Key);
-            if (!mayHoldLocks)
+            // A key that passes from owner to owner may never be free, and has probably been written.
+            _firstOwner ??= met.LockVersion;
+            if (!mayHoldLocks && met.LockVersion == _firstOwner)
                 return;
             _yieldedTo = met;
             throw KeyErrorConverter.ConflictWithLock(met, _cluster.Keys);
