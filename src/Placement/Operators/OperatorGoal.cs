@@ -53,7 +53,7 @@ internal sealed record OperatorGoal(ulong RegionId, string Kind, string Reason, 
     public IReadOnlyList<ulong> OriginalStores { get; init; } = [];
 
     /// <summary>
-    /// For each store that gets a voter, the store whose voter leaves in the same step, so that the region stays
+    /// Maps each new voter's store to the store that it replaces. Both change in one step, so the region stays
     /// isolated between the steps. Null if any voter may leave.
     /// </summary>
     public IReadOnlyDictionary<ulong, ulong>? Replacements { get; init; }

@@ -12,10 +12,10 @@ internal sealed class CopysetScheduler(Func<TrackedRegion, bool> isScattered) : 
 {
     public const string Name = "copysets";
 
-    /// <summary>The number of regions that one call scans.</summary>
+    /// <summary>The most regions that a call of <see cref="Next"/> scans.</summary>
     private const int SliceSize = 1024;
 
-    /// <summary>The number of regions that one call tries to gather.</summary>
+    /// <summary>The most regions that a call of <see cref="Next"/> tries to gather.</summary>
     private const int MaxAttempts = 64;
 
     private ByteString _nextKey = ByteString.Empty;

@@ -76,7 +76,7 @@ internal sealed class LockResolver
 
     /// <summary>
     /// Handles the locks that a search for available keys has found. Removes those of decided transactions, and adds
-    /// the others to <paramref name="skipped"/>. Like a read, it waits for a put that may be in the snapshot.
+    /// the others to <paramref name="skipped"/>. Waits for a put that may still commit into the snapshot.
     /// </summary>
     public async Task ResolveOrSkipAsync(Call call, IReadOnlyList<LockInfo> locks, ulong readTs, BypassedLocks skipped)
     {
