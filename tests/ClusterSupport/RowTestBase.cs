@@ -60,6 +60,22 @@ public abstract class RowTestBase
             .. ByteString.CopyFromUtf8(key),
         ]);
 
+    /// <summary>Prewrites a key for a transaction that neither ends nor expires during the test.</summary>
+    /// <returns>The transaction's start timestamp.</returns>
+    public static async Task<ulong> HoldAsync(TikvClient client, string keyspace, string key)
+    {
+        var held = await KeyInAsync(client, keyspace, key);
+        var prewrite = new PrewriteRequest
+        {
+            Mutations = { new Mutation { Key = held } },
+            PrimaryLock = held,
+            StartVersion = await client.Admin.GetTimestampAsync(),
+            LockTtl = 600_000,
+        };
+        await SendAsync(client, held, prewrite);
+        return prewrite.StartVersion;
+    }
+
     /// <summary>Sends a request that the client has no call for to the region of a request key.</summary>
     private protected static Task SendAsync(
         TikvClient client,

@@ -138,13 +138,19 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         await _cluster.AreMembersAsync(0, 1, 2);
 
         // Two transactions run on one node. One is committed, but its response is not read. The other has half of its
-        // locks when the node dies.
-        await using var blocker = await _tikv.Transactions.BeginAsync(new TransactionOptions { Pessimistic = true });
-        await blocker.LockAsync(Key("many199"));
+        // locks when the node dies, because it waits for the prewrite of an older transaction.
+        await RowTestBase.HoldAsync(_tikv, "DEFAULT", "many199");
         var (done, half) = await TwoOnOneNodeAsync(other);
         await half.DoAsync<TxnPutResponse>(Put([.. Enumerable.Range(0, 200).Select(i => ($"many{i:d3}", "new"))]));
         half.Tell(new TxnCommitRequest { Writes = 1 });
-        await Eventually.TrueAsync(() => IsLockedAsync("many000"), "the first keys are prewritten");
+        // A pessimistic lock as the probe would make the commit give way.
+        await Eventually.TrueAsync(
+            async () =>
+                (await _tikv.Admin.Mvcc.ListOldestLocksAsync(1000)).Any(held =>
+                    held.Transaction == half.Request.StartTimestamp
+                ),
+            "the first keys are prewritten"
+        );
         await done.DoAsync<TxnPutResponse>(Put(("done", "yes")));
         done.Tell(new TxnCommitRequest { Writes = 1 });
         await Eventually.TrueAsync(async () => await ReadAsync("done") == "yes", "it is committed");
@@ -160,7 +166,6 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         Assert.True(committed > done.Request.StartTimestamp);
         Assert.Equal(0ul, await OutcomeAsync(asking, half.Request));
         await IsFreeAsync("many000");
-        await blocker.DisposeAsync();
         Assert.Null(await ReadAsync("many000"));
         Assert.Equal(committed, await OutcomeAsync(asking, done.Request));
     }

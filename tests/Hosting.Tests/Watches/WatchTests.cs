@@ -161,15 +161,8 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await using var watch = await TestWatch.BeginAsync(client, new() { Ordered = true });
         var held = await KeyInAsync(client, name, "held");
-        var startTs = await client.Admin.GetTimestampAsync();
-        var prewrite = new PrewriteRequest
-        {
-            PrimaryLock = held,
-            StartVersion = startTs,
-            LockTtl = 600_000,
-        };
 
-        await SendAsync(client, held, new PrewriteRequest(prewrite) { Mutations = { new Mutation { Key = held } } });
+        var startTs = await HoldAsync(client, name, "held");
         await AbandonAsync(client, await KeyInAsync(client, name, "a"), await KeyInAsync(client, name, "b"));
         await watch.UntilAsync(update =>
             update.WaitingFor?.Contains($"transaction {startTs} with primary key") == true
