@@ -30,14 +30,14 @@ public sealed class TupleKeyTests
     public void Keys_sort_as_their_parts_do()
     {
         var huge = BigInteger.Pow(2, 100);
-        object?[] parts =
+        TuplePart?[] parts =
         [
             null,
             new byte[] { 0 },
             new byte[] { 0xFF },
             .. new[] { "", "a", "a\0", "a\0a", "aa", "b\"" },
             .. new[] { new TupleKey(), new TupleKey([null]), new TupleKey(1), new TupleKey(1, 1) },
-            .. new object[] { -huge * 256, -huge, long.MinValue, -256, (sbyte)-1, 0, 9u, 10L, ulong.MaxValue, huge },
+            .. new TuplePart[] { -huge * 256, -huge, long.MinValue, -256, (sbyte)-1, 0, 9u, 10L, ulong.MaxValue, huge },
             .. new[] { float.NegativeInfinity, -1f, 0f, 2f },
             .. new[] { -1e300, -0.0, 0.0, 1e-300, 3.0, double.PositiveInfinity },
             false,
@@ -64,7 +64,56 @@ public sealed class TupleKeyTests
         Assert.Throws<InvalidCastException>(() => key.Get<int>(2));
         Assert.Throws<InvalidCastException>(() => key.Get<string>(1));
         Assert.Throws<ArgumentOutOfRangeException>(() => key.Get<int>(4));
-        Assert.Contains("DateTime", Assert.Throws<ArgumentException>(() => new TupleKey(DateTime.UnixEpoch)).Message);
+    }
+
+    [Fact]
+    public void Enums_dates_and_times_are_integers_and_read_back()
+    {
+        var noon = new DateTimeOffset(2030, 1, 31, 12, 0, 0, TimeSpan.FromHours(2));
+        var day = new DateOnly(2030, 1, 31);
+        var key = new TupleKey(DayOfWeek.Friday, noon, day, new TimeOnly(7), TimeSpan.FromTicks(-3), Wide.Last);
+
+        Assert.Equal(new TupleKey(5, noon.UtcTicks, day.DayNumber, 7, -3, ulong.MaxValue), key);
+        Assert.Equal((DayOfWeek.Friday, Wide.Last), (key.Get<DayOfWeek?>(0), key.Get<Wide>(^1)));
+        Assert.Equal((noon, day), (key.Get<DateTimeOffset>(1), key.Get<DateOnly>(2)));
+        Assert.Equal("2030-01-31T10:00:00.0000000Z", $"{key.Get<DateTime>(1):O}");
+        Assert.Equal((7, -3), (key.Get<TimeOnly>(3).Ticks, key.Get<TimeSpan>(4).Ticks));
+        Assert.Equal(
+            new TupleKey(noon, noon, noon),
+            new TupleKey(noon.UtcDateTime, noon.LocalDateTime, new DateTime(noon.UtcTicks))
+        );
+    }
+
+    [Fact]
+    public void Each_integer_type_and_each_nullable_type_converts()
+    {
+        TuplePart?[] ones = [(byte)1, (short)1, (ushort)1, (nint)1, (nuint)1, (Int128)1, (int?)1, (byte?)1, (Wide?)1];
+        Assert.All(ones, one => Assert.Equal("(1)", new TupleKey(one).ToString()));
+        TuplePart?[] nulls = [(int?)null, (Guid?)null, (DateTime?)null, (Wide?)null, (string?)null, (byte[]?)null];
+        Assert.All(nulls, absent => Assert.Equal("(null)", new TupleKey(absent).ToString()));
+    }
+
+    [Fact]
+    public async Task Error_of_an_unreadable_value_names_its_key()
+    {
+        var raw = (await new FakeCluster().ConnectAsync()).Raw;
+        TikvBytes bad = new TupleKey("order", 2);
+        await raw.PutAsync(new TupleKey("order", 1), "1");
+        await raw.PutAsync(bad, "pears");
+
+        Func<Task>[] reads =
+        [
+            () => raw.GetObjectAsync<int>(bad),
+            () => raw.BatchGetObjectsAsync<int>(["absent", bad]),
+            () => raw.ScanObjectPageAsync<int>(KeyRange.All),
+        ];
+        foreach (var read in reads)
+        {
+            var error = await Assert.ThrowsAsync<UnreadableValueException>(read);
+            Assert.StartsWith("""the value of key ("order", 2) cannot be read as System.Int32: """, error.Message);
+            Assert.Equal(bad.ToArray(), error.Key);
+            Assert.IsType<System.Text.Json.JsonException>(error.InnerException);
+        }
     }
 
     [Fact]
@@ -121,4 +170,9 @@ public sealed class TupleKeyTests
     [InlineData("(1,)")]
     [InlineData(@"(""\xFF"")")]
     public void Malformed_text_is_refused(string text) => Assert.Throws<FormatException>(() => TupleText.Parse(text));
+
+    private enum Wide : ulong
+    {
+        Last = ulong.MaxValue,
+    }
 }

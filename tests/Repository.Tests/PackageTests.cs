@@ -86,10 +86,26 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             watch: orders = 1
             cache: 40
             health: Healthy
+            unreadable: Thursday 2030-01-31
+            deleted: 1, left: 0
 
             """,
             await feed.RunAsync($"{name}/out/{name} {feed.Endpoint} {name}")
         );
+    }
+
+    [Fact]
+    public async Task Tuple_of_an_unsupported_type_does_not_compile()
+    {
+        await feed.RunAsync(
+            "dotnet new console -o keys && cd keys && dotnet add package TiKvActors.Client --prerelease"
+        );
+        File.WriteAllText(
+            feed.File("keys/Program.cs"),
+            "_ = new TiKvActors.Client.TupleKey(1.5m, 'a'); _ = new TiKvActors.Client.TupleKey(1, new Version());"
+        );
+        var errors = await feed.RunAsync("! dotnet build keys");
+        Assert.All(["hold a decimal", "hold a char", "from 'System.Version'"], text => Assert.Contains(text, errors));
     }
 
     [Fact]

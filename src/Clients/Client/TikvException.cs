@@ -16,6 +16,14 @@ public abstract class TikvException(string message, Exception? inner = null) : E
 /// <summary>The arguments are invalid; nothing was sent. The message names the argument and its limit.</summary>
 public sealed class InvalidRequestException(string message) : TikvException(message);
 
+/// <summary>The serializer could not convert a stored value to an object. Its error is the inner exception.</summary>
+public sealed class UnreadableValueException(string message, byte[] key, Exception? inner = null)
+    : TikvException(message, inner)
+{
+    /// <summary>The key that has the value.</summary>
+    public byte[] Key { get; } = key;
+}
+
 /// <summary>No endpoint answered.</summary>
 public sealed class ConnectionFailedException(string message, Exception? inner = null) : TikvException(message, inner);
 

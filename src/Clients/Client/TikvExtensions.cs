@@ -8,7 +8,8 @@ namespace TiKvActors.Client;
 
 /// <summary>
 /// Reads and writes strings, objects, ranges and pages. Each method makes one call of the interface that it extends,
-/// and fails like that call. So it also works with a fake.
+/// and fails like that call. So it also works with a fake. A read of objects can also throw an
+/// <see cref="UnreadableValueException"/>.
 /// </summary>
 public static class TikvExtensions
 {
@@ -33,7 +34,7 @@ public static class TikvExtensions
         this IKeyReader reader,
         TikvBytes key,
         CancellationToken cancellationToken = default
-    ) => ToObject<T>(reader, await reader.GetAsync(key, cancellationToken).ConfigureAwait(false));
+    ) => ToObject<T>(reader, key, await reader.GetAsync(key, cancellationToken).ConfigureAwait(false));
 
     /// <summary>Reads the values of several keys as objects (<see cref="IKeyReader.Serializer"/>).</summary>
     /// <returns>The object of each key, in the order of the keys; the default of the type for absent keys.</returns>
@@ -44,8 +45,9 @@ public static class TikvExtensions
     )
     {
         ArgumentNullException.ThrowIfNull(keys);
-        var values = await reader.BatchGetAsync([.. keys], cancellationToken).ConfigureAwait(false);
-        return [.. values.Select(value => ToObject<T>(reader, value))];
+        var wanted = keys.ToList();
+        var values = await reader.BatchGetAsync(wanted, cancellationToken).ConfigureAwait(false);
+        return [.. wanted.Zip(values, (key, value) => ToObject<T>(reader, key, value))];
     }
 
     /// <summary>Reads the value of a key as an object, and locks the key, like SELECT ... FOR UPDATE in SQL.</summary>
@@ -56,7 +58,7 @@ public static class TikvExtensions
         TikvBytes key,
         TimeSpan? wait = null,
         CancellationToken cancellationToken = default
-    ) => ToObject<T>(transaction, await transaction.LockAsync(key, wait, cancellationToken).ConfigureAwait(false));
+    ) => ToObject<T>(transaction, key, await transaction.LockAsync(key, wait, cancellationToken).ConfigureAwait(false));
 
     /// <returns>
     /// The locked keys, each with its value as an object, in key order; empty if no key is available.
@@ -248,10 +250,11 @@ public static class TikvExtensions
         this IRawClient raw,
         TikvBytes prefix,
         CancellationToken cancellationToken = default
-    ) =>
-        prefix.IsEmpty
-            ? throw EmptyPrefix()
-            : raw.DeleteRangeAsync(prefix, KeyRanges.EndOfPrefix(prefix.Span), cancellationToken);
+    )
+    {
+        var (start, end) = RangeToDelete(prefix);
+        return raw.DeleteRangeAsync(start, end, cancellationToken);
+    }
 
     /// <summary>Deletes all raw keys that are longer tuples and begin with a tuple. The call is not atomic.</summary>
     /// <exception cref="InvalidRequestException">The tuple is empty.</exception>
@@ -261,10 +264,34 @@ public static class TikvExtensions
         CancellationToken cancellationToken = default
     )
     {
-        if (prefix == default)
-            throw EmptyPrefix();
-        var (start, end) = KeyRange.Prefix(prefix);
+        var (start, end) = RangeToDelete(prefix);
         return raw.DeleteRangeAsync(start, end, cancellationToken);
+    }
+
+    /// <summary>Deletes the keys that have a prefix, as <see cref="ITransaction.DeleteRangeAsync"/> does.</summary>
+    /// <returns>The number of deleted keys.</returns>
+    /// <exception cref="InvalidRequestException">The prefix is empty.</exception>
+    public static Task<int> DeletePrefixAsync(
+        this ITransaction transaction,
+        TikvBytes prefix,
+        CancellationToken cancellationToken = default
+    )
+    {
+        var (start, end) = RangeToDelete(prefix);
+        return transaction.DeleteRangeAsync(start, end, cancellationToken);
+    }
+
+    /// <summary>Deletes the keys that extend a tuple, as <see cref="ITransaction.DeleteRangeAsync"/> does.</summary>
+    /// <returns>The number of deleted keys.</returns>
+    /// <exception cref="InvalidRequestException">The prefix is empty.</exception>
+    public static Task<int> DeletePrefixAsync(
+        this ITransaction transaction,
+        TupleKey prefix,
+        CancellationToken cancellationToken = default
+    )
+    {
+        var (start, end) = RangeToDelete(prefix);
+        return transaction.DeleteRangeAsync(start, end, cancellationToken);
     }
 
     /// <summary>
@@ -299,17 +326,33 @@ public static class TikvExtensions
         CancellationToken cancellationToken = default
     ) => transactions.FindOutcomeAsync(commit.StartTimestamp, commit.PrimaryKey, cancellationToken);
 
-    private static T? ToObject<T>(IKeyReader reader, byte[]? value) =>
-        value is null ? default : reader.Serializer.Deserialize<T>(value);
+    private static T? ToObject<T>(IKeyReader reader, TikvBytes key, byte[]? value)
+    {
+        try
+        {
+            return value is null ? default : reader.Serializer.Deserialize<T>(value);
+        }
+        catch (Exception e)
+        {
+            var message = $"the value of key {KeyText.Brief(key.Span)} cannot be read as {typeof(T)}: {e.Message}";
+            throw new UnreadableValueException(message, key.ToArray(), e);
+        }
+    }
 
     private static KeyValuePair<TikvBytes, T?> ToObjectPair<T>(IKeyReader reader, Pair pair) =>
-        new(pair.Key, ToObject<T>(reader, pair.Value));
+        new(pair.Key, ToObject<T>(reader, pair.Key, pair.Value));
 
     private static void ThrowIfKeysOnly(ScanOptions? options)
     {
         if (options is { KeysOnly: true })
             throw new InvalidRequestException("a scan with KeysOnly returns no objects: use ScanPrefixAsync");
     }
+
+    private static KeyRange RangeToDelete(TikvBytes prefix) =>
+        prefix.IsEmpty ? throw EmptyPrefix() : KeyRange.Prefix(prefix);
+
+    private static KeyRange RangeToDelete(TupleKey prefix) =>
+        prefix == default ? throw EmptyPrefix() : KeyRange.Prefix(prefix);
 
     private static InvalidRequestException EmptyPrefix() =>
         new("an empty prefix would delete all keys: if you want that, use DeleteRangeAsync");

@@ -68,7 +68,7 @@ internal static class TupleEncoding
     /// <exception cref="OverflowException">The number doesn't fit the type.</exception>
     public static object? ConvertInteger(object? part, Type type)
     {
-        if (ToInteger(part) is not { } number || type.IsEnum)
+        if (ToInteger(part) is not { } number)
             return null;
         return Type.GetTypeCode(type) switch
         {
@@ -147,16 +147,10 @@ internal static class TupleEncoding
                 to.AddRange([GuidCode, .. id.ToByteArray(bigEndian: true)]);
                 break;
             default:
-                WriteInteger(to, ToInteger(part) ?? throw Unsupported(part));
+                WriteInteger(to, ToInteger(part) ?? throw new ArgumentException($"a tuple cannot hold {part}"));
                 break;
         }
     }
-
-    private static ArgumentException Unsupported(object part) =>
-        new(
-            $"a tuple cannot have a part of type {part.GetType().Name}: "
-                + "convert it to an integer (a time's ticks, an amount's cents), a string or a byte array"
-        );
 
     private static void WriteEscaped(List<byte> to, byte code, byte[] content)
     {

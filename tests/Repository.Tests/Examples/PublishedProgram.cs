@@ -33,6 +33,7 @@ internal static class PublishedProgram
         using var host = builder.Build();
         await host.StartAsync();
         await UseServicesAsync(host.Services);
+        await UseTuplesAsync(host.Services.GetRequiredService<TikvClient>().Transactions);
         await host.StopAsync();
     }
 
@@ -96,6 +97,25 @@ internal static class PublishedProgram
 
         var health = await services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
         Console.WriteLine($"health: {health.Status}");
+    }
+
+    private static async Task UseTuplesAsync(ITransactionClient transactions)
+    {
+        var shifts = new TupleKey("shift");
+        var key = shifts.Append(DayOfWeek.Thursday, new DateOnly(2030, 1, 31));
+        await transactions.RunAsync(transaction => transaction.PutAsync(key, "no JSON"));
+        try
+        {
+            await transactions.ScanObjectsAsync<Product>(shifts).CountAsync();
+        }
+        catch (UnreadableValueException e)
+        {
+            var unreadable = TupleKey.FromBytes(e.Key);
+            Console.WriteLine($"unreadable: {unreadable.Get<DayOfWeek>(1)} {unreadable.Get<DateOnly>(2):O}");
+        }
+
+        var deleted = await transactions.RunAsync(transaction => transaction.DeletePrefixAsync(shifts));
+        Console.WriteLine($"deleted: {deleted}, left: {await transactions.ScanPrefixAsync(shifts).CountAsync()}");
     }
 }
 

@@ -13,7 +13,7 @@ namespace TiKvActors.Client;
 /// <para>
 /// A part is null, a byte array, a string, another tuple, an integer of any type, a <see cref="float"/>, a
 /// <see cref="double"/>, a <see cref="bool"/> or a <see cref="Guid"/>. Parts of different kinds sort in this order, and
-/// strings by their UTF-8 bytes.
+/// strings by their UTF-8 bytes. Enums, dates and times are stored as integers: see <see cref="TuplePart"/>.
 /// </para>
 /// </summary>
 [DataContract]
@@ -24,13 +24,13 @@ public readonly record struct TupleKey
     private readonly TikvBytes _bytes;
 
     /// <summary>Creates a tuple of these parts.</summary>
-    /// <exception cref="ArgumentException">A part has another type, or a string has an unpaired surrogate.</exception>
-    public TupleKey(params ReadOnlySpan<object?> parts) => _bytes = TupleEncoding.Encode(ToEncodable(parts));
+    /// <exception cref="ArgumentException">A string has an unpaired surrogate.</exception>
+    public TupleKey(params ReadOnlySpan<TuplePart?> parts) => _bytes = Encode(parts);
 
     private TupleKey(TikvBytes bytes) => _bytes = bytes;
 
     /// <summary>The number of parts.</summary>
-    public int Count => TupleEncoding.Decode(_bytes.Span).Count;
+    public int Count => Decode().Count;
 
     /// <summary>The form for serializers that follow data contracts, such as Akka's default one.</summary>
     [DataMember(IsRequired = true)]
@@ -52,47 +52,44 @@ public readonly record struct TupleKey
     }
 
     /// <summary>Returns a tuple with further parts.</summary>
-    /// <inheritdoc cref="TupleKey(ReadOnlySpan{object})" path="/exception"/>
-    public TupleKey Append(params ReadOnlySpan<object?> parts) =>
-        new(bytes: (byte[])[.. _bytes.Span, .. TupleEncoding.Encode(ToEncodable(parts))]);
+    /// <inheritdoc cref="TupleKey(ReadOnlySpan{TuplePart})" path="/exception"/>
+    public TupleKey Append(params ReadOnlySpan<TuplePart?> parts) =>
+        new(bytes: (byte[])[.. _bytes.Span, .. Encode(parts)]);
 
-    /// <summary>Returns a part. An integer can be read as any integer type in which it fits.</summary>
+    /// <summary>
+    /// Returns a part. An integer can be read as any integer type in which it fits, or as an enum, date or time. Times
+    /// are returned in UTC.
+    /// </summary>
     /// <param name="index">The position of the part: 0 is the first, and ^1 the last.</param>
-    /// <exception cref="ArgumentOutOfRangeException">The tuple has no such part.</exception>
+    /// <exception cref="ArgumentOutOfRangeException">There is no such part, or it is no valid date or time.</exception>
     /// <exception cref="InvalidCastException">The part has another type.</exception>
     /// <exception cref="OverflowException">The integer doesn't fit.</exception>
     public T Get<T>(Index index)
     {
-        var part = TupleEncoding.Decode(_bytes.Span)[index];
+        var part = Decode()[index];
         if (part is List<object?> nested)
             part = new TupleKey(bytes: TupleEncoding.Encode(nested));
+        if (part is byte[] bytes && typeof(T) == typeof(TikvBytes))
+            part = (TikvBytes)bytes;
         if (part is T exact)
             return exact;
         if (part is null && default(T) is null)
             return default!;
-        if (TupleEncoding.ConvertInteger(part, Nullable.GetUnderlyingType(typeof(T)) ?? typeof(T)) is T integer)
+        if (TuplePart.FromInteger(part, Nullable.GetUnderlyingType(typeof(T)) ?? typeof(T)) is T integer)
             return integer;
         throw new InvalidCastException($"part {index} of {this} is not of type {typeof(T).Name}");
     }
 
     /// <summary>Returns the tuple as the command line and the console show it: <c>("order", 42)</c>.</summary>
-    public override string ToString() => TupleText.Format(TupleEncoding.Decode(_bytes.Span));
+    public override string ToString() => TupleText.Format(Decode());
 
-    private static List<object?> ToEncodable(ReadOnlySpan<object?> parts)
+    internal List<object?> Decode() => TupleEncoding.Decode(_bytes.Span);
+
+    private static byte[] Encode(ReadOnlySpan<TuplePart?> parts)
     {
-        var encodable = new List<object?>(parts.Length);
+        var values = new List<object?>(parts.Length);
         foreach (var part in parts)
-        {
-            encodable.Add(
-                part switch
-                {
-                    TupleKey nested => TupleEncoding.Decode(nested._bytes.Span),
-                    TikvBytes bytes => bytes.ToArray(),
-                    _ => part,
-                }
-            );
-        }
-
-        return encodable;
+            values.Add(part?.Value);
+        return TupleEncoding.Encode(values);
     }
 }

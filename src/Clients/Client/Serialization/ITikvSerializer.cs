@@ -1,7 +1,8 @@
 namespace TiKvActors.Client;
 
 /// <summary>
-/// Converts objects to values and back. An implementation must be thread-safe. Its exceptions reach the caller.
+/// Converts objects to values and back. An implementation must be thread-safe. Its exceptions reach the caller,
+/// those of reads inside an <see cref="UnreadableValueException"/>.
 /// </summary>
 public interface ITikvSerializer
 {

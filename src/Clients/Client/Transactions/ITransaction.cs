@@ -54,6 +54,16 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     /// <inheritdoc cref="PutAsync"/>
     Task DeleteAsync(TikvBytes key, CancellationToken cancellationToken = default);
 
+    /// <summary>
+    /// Deletes the keys in [start, end) that the transaction sees, like DELETE ... WHERE in SQL. An empty bound means
+    /// no limit. A key that another transaction inserts meanwhile remains, or is a conflict if this one is
+    /// <see cref="TransactionIsolation.Serializable"/>. A call that fails deletes nothing.
+    /// </summary>
+    /// <returns>The number of deleted keys. Each counts towards the transaction's limits.</returns>
+    /// <exception cref="InvalidRequestException">The range is inverted, or a bound is too long.</exception>
+    /// <inheritdoc cref="PutAsync"/>
+    Task<int> DeleteRangeAsync(TikvBytes start, TikvBytes end, CancellationToken cancellationToken = default);
+
     /// <summary>Writes a key that must be absent. An optimistic transaction checks that when it commits.</summary>
     /// <exception cref="KeyExistsException">The key exists. Either this call or the commit throws this.</exception>
     /// <inheritdoc cref="PutAsync"/>

@@ -10,8 +10,8 @@ namespace TiKvActors.Client.Transactions;
 /// <inheritdoc cref="ITransaction"/>
 /// <remarks>
 /// Each call counts as running from its start to its end, and uses the buffer only under the lock. Calls of a
-/// pessimistic transaction also run one at a time, because they wait for a store before they change the buffer. Reads
-/// of the snapshot run in parallel.
+/// pessimistic transaction also run one at a time, because they wait for a store before they change the buffer. So do
+/// the calls that follow a range deletion. Reads of the snapshot run in parallel.
 /// </remarks>
 internal sealed class Transaction : ITransaction
 {
@@ -38,6 +38,7 @@ internal sealed class Transaction : ITransaction
     private int? _counterShard;
     private int _runningCalls;
     private volatile bool _hasEnded;
+    private volatile bool _deletesRanges;
 
     /// <summary>Completes when the commit has succeeded or failed; null until it begins.</summary>
     private TaskCompletionSource? _commit;
@@ -156,6 +157,38 @@ internal sealed class Transaction : ITransaction
 
     public Task DeleteAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
         WriteAsync(key, default, static (writes, requestKey, _) => writes.Delete(requestKey), cancellationToken);
+
+    public async Task<int> DeleteRangeAsync(
+        TikvBytes start,
+        TikvBytes end,
+        CancellationToken cancellationToken = default
+    )
+    {
+        using var running = StartCall();
+        ThrowIfReadOnly();
+        var options = new ScanOptions { KeysOnly = true };
+        options.Check(start.Span, end.Span);
+        _deletesRanges = true;
+        using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
+        var requestKeys = new List<ByteString>();
+        long bytes = 0;
+        var pairs = MergeAsync(start, end, options, hasTurn: true, cancellationToken);
+        await foreach (var pair in pairs.ConfigureAwait(false))
+        {
+            ThrowIfEnded();
+            requestKeys.Add(_cluster.Keys.ToRequestKey(pair.Key));
+            bytes += requestKeys[^1].Length;
+            // The range may be far larger than the memory.
+            _writes.CheckLimits(requestKeys.Count, bytes);
+        }
+
+        if (_locks is not null)
+            await LockAtStoresAsync(requestKeys, mustBeUnchanged: _ => true, wait: null, cancellationToken)
+                .ConfigureAwait(false);
+        using (EnterIfOpen())
+            _writes.DeleteAll(requestKeys);
+        return requestKeys.Count;
+    }
 
     public Task InsertAsync(TikvBytes key, TikvBytes value, CancellationToken cancellationToken = default)
     {
@@ -407,7 +440,8 @@ internal sealed class Transaction : ITransaction
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        var pairs = MergeAsync(start, end, options, cancellationToken).GetAsyncEnumerator(CancellationToken.None);
+        var pairs = MergeAsync(start, end, options, hasTurn: false, cancellationToken)
+            .GetAsyncEnumerator(CancellationToken.None);
         await using var disposal = pairs.ConfigureAwait(false);
         for (var left = options.Limit ?? long.MaxValue; ; left--)
         {
@@ -428,13 +462,14 @@ internal sealed class Transaction : ITransaction
         TikvBytes start,
         TikvBytes end,
         ScanOptions options,
+        bool hasTurn,
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
         var range = new ReadRange(_cluster.Keys.ToRequestStart(start.Span), _cluster.Keys.ToRequestEnd(end.Span));
         List<BufferedValue> own;
         ScanProgress? progress;
-        using (await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
+        using (hasTurn ? null : await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
         {
             await BeginReadAsync(cancellationToken).ConfigureAwait(false);
             using (EnterIfOpen())
@@ -607,17 +642,17 @@ internal sealed class Transaction : ITransaction
         }
     }
 
-    /// <summary>Waits until the earlier calls of a pessimistic transaction have their locks.</summary>
+    /// <summary>Waits until earlier calls have taken their pessimistic locks, and deleted their ranges.</summary>
     /// <param name="wait">How much longer than the call timeout that may take.</param>
     private async ValueTask<IDisposable?> TakeTurnAsync(CancellationToken cancellationToken, TimeSpan wait = default)
     {
-        if (_locks is null)
+        if (_locks is null && !_deletesRanges)
             return null;
         var timeout = wait + _cluster.Options.CallTimeout;
         return await _cluster.CallTurns.EnterAsync(this, timeout, cancellationToken).ConfigureAwait(false)
             ?? throw new DeadlineExceededException(
-                $"the call has waited {timeout.TotalSeconds:0.###} s for earlier calls of its pessimistic "
-                    + "transaction, which lock their keys one after the other: lock many keys with a single LockAsync"
+                $"the call has waited {timeout.TotalSeconds:0.###} s for earlier calls of its transaction, which "
+                    + "lock keys and delete ranges one after the other: lock many keys with a single LockAsync"
             );
     }
 

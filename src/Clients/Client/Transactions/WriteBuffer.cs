@@ -133,6 +133,13 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         own.Value = ByteString.Empty;
     }
 
+    /// <summary>Deletes distinct keys: all of them, or none.</summary>
+    public void DeleteAll(List<ByteString> requestKeys)
+    {
+        CheckRoomFor(requestKeys);
+        requestKeys.ForEach(Delete);
+    }
+
     /// <summary>
     /// Marks a key from <see cref="FindUnlocked"/> as locked. The commit ensures that it has not changed.
     /// </summary>
@@ -149,8 +156,7 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     public List<ByteString> FindUnlocked(IEnumerable<ByteString> requestKeys)
     {
         var unlocked = requestKeys.Distinct().Where(key => Find(key) is not { IsLocked: true }).ToList();
-        var added = unlocked.FindAll(key => Find(key) is null);
-        CheckLimits(_keys.Count + added.Count, _bytes + added.Sum(key => (long)key.Length));
+        CheckRoomFor(unlocked);
         return unlocked;
     }
 
@@ -232,14 +238,21 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         return changed;
     }
 
-    private void CheckLimits(int count, long bytes)
+    /// <exception cref="TxnTooLargeException">No transaction may be this large.</exception>
+    public void CheckLimits(int count, long bytes)
     {
         if (count > settings.MaxTransactionKeys || bytes > settings.MaxTransactionBytes)
             throw new TxnTooLargeException(
-                $"the transaction would have {count} keys and {bytes} bytes; "
+                $"the transaction would have at least {count} keys and {bytes} bytes; "
                     + $"the limits are {settings.MaxTransactionKeys} keys and {settings.MaxTransactionBytes} bytes: "
                     + "split it into several transactions"
             );
+    }
+
+    private void CheckRoomFor(List<ByteString> requestKeys)
+    {
+        var added = requestKeys.FindAll(key => Find(key) is null);
+        CheckLimits(_keys.Count + added.Count, _bytes + added.Sum(key => (long)key.Length));
     }
 
     private static long Size(BufferedKey own, int valueBytes) => own.RequestKey.Length + valueBytes;
