@@ -74,6 +74,14 @@ groups:
           summary: "{{ $value }} regions have fewer replicas than they should."
           action: "`tkv ctl store list` says what the repair waits for. Usually a store has to be added."
 
+      - alert: TikvCertificateExpires
+        expr: tikv_certificate_expiring == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: "The certificate of node {{ $labels.node }} expires soon."
+          action: "`tkv ctl diagnose` says when. Replace its files."
+
   - name: tikv-storage
     rules:
       - alert: TikvStoreClosed
@@ -221,11 +229,3 @@ groups:
         annotations:
           summary: "Log backup task {{ $labels.task }} cannot write its log or its full backup."
           action: "`tkv backup log status` says why. Remove the cause on all PD nodes."
-
-      - alert: TikvCertificateExpires
-        expr: tikv_certificate_expiring == 1
-        labels:
-          severity: warning
-        annotations:
-          summary: "The certificate of node {{ $labels.node }} expires soon."
-          action: "`tkv ctl diagnose` says when. Replace its files."

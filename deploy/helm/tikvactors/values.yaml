@@ -9,7 +9,7 @@ image:
 # The number of pods. Each has a store. Remove the stores of the last pods before you lower it.
 replicas: 3
 
-# The number of the first pods, which bootstrap the cluster and keep PD's state. Later, `tkv ctl member` changes the PD nodes.
+# How many pods, counted from the first, bootstrap the cluster and keep PD's state. Later, `tkv ctl member` changes the PD nodes.
 pdNodes: 3
 
 tls:
@@ -32,10 +32,10 @@ resources:
   limits:
     memory: 8Gi
 
-# The longest time for which a pod that is deleted keeps serving because the cluster can't spare it.
+# The maximum time for which a deleted pod keeps serving, until it is safe to stop.
 stopWaitSeconds: 120
 
-# Settings of all nodes, in HOCON. They win over those of the chart, except for tikv.store.labels: use `tkv ctl store label`.
+# Settings of all nodes, in HOCON. They override those of the chart, except for tikv.store.labels: use `tkv ctl store label`.
 # A change restarts the pods one by one. Whoever can read the pods can read these settings.
 config: ""
 

@@ -106,9 +106,7 @@ internal static class LogMessages
             address
         );
 
-    /// <remarks>
-    /// If a store whose directory is lost has the same address, run <c>tkv ctl store remove ID --force</c>.
-    /// </remarks>
+    /// <remarks>See docs/operating/nodes.md#replace-a-dead-node.</remarks>
     public static void StoreRefused(this ILoggingAdapter log, ulong storeId, string reason) =>
         log.Error("TKA105 PD refuses store {StoreId}: {Reason}", storeId, reason);
 

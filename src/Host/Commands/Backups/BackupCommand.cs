@@ -279,7 +279,7 @@ internal sealed class BackupCommand
         return WithAction(
             new Command(
                 "delete",
-                "Delete a backup, or the log of a removed task\n\nExample: tkv backup delete ./backups before-upgrade"
+                "Delete a backup, or the log of a stopped task\n\nExample: tkv backup delete ./backups before-upgrade"
             )
             {
                 _flags.Location,

@@ -41,14 +41,14 @@ internal sealed class LogBackupCommand(CommonOptions common)
             "How far back restores can go, at least; a full backup is taken this often",
             "7d"
         );
-        var maxLag = Duration("--max-gc-lag", "Lag up to which the task holds back garbage collection", "1d");
+        var maxLag = Duration("--max-gc-lag", "Lag up to which the task blocks garbage collection", "1d");
         var noWait = new Option<bool>("--no-wait") { Description = "Return before the first full backup is complete" };
         var command = new Command(
             "start",
             """
             Take a full backup of transactional keys, and then log all their changes
 
-            The node that runs PD does that. So all PD nodes must share the directory, and have S3's credentials and the
+            The node that runs PD writes the log, so every PD node needs the location, any S3 credentials, and the
             encryption key. Paths must be absolute.
 
             Example: tkv backup log start s3://backups/shop --keyspace shop

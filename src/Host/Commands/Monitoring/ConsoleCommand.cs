@@ -36,7 +36,7 @@ internal static class ConsoleCommand
             "Open the management console in a browser\n\n"
                 + "With TLS, the command runs a proxy on this machine until Ctrl-C, "
                 + "so that the browser needs no certificate.\n\n"
-                + "Example: tkv console node1 --cacert ca.pem --cert client.pem --key client-key.pem"
+                + "Example: tkv console node1 --cacert ca.pem --cert admin.pem --key admin.key"
         )
         {
             node,

@@ -172,7 +172,7 @@ internal static class StoreCommand
     {
         var labels = new Argument<string[]>("KEY=VALUE")
         {
-            Description = "Label, for example zone=eu-1; an empty value is the one of the store's own configuration",
+            Description = "Label, for example zone=eu-1; an empty value restores the store's configured one",
             Arity = ArgumentArity.OneOrMore,
         };
         labels.Validators.Add(result =>

@@ -121,10 +121,10 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         var command = new Command(
             "set",
             "Set how many replicas a key range has, and on which stores; PD moves them immediately\n\n"
-                + "Of the rules without a group, the one with the narrowest range counts, "
+                + "Of the rules without a group, the one with the narrowest range applies, "
                 + "for voters and for learners separately.\n"
                 + "Rules with a group add up, as in TiKV's PD. The default rule is in the group pd. "
-                + "See also: tkv ctl site\n\n"
+                + "See also 'tkv ctl site'.\n\n"
                 + "Example: tkv ctl placement set orders --start order: --end 'order;' --count 5\n"
                 + "Example: tkv ctl placement set fast --start cart: --end 'cart;' --in disk=ssd\n"
                 + "Example: tkv ctl placement set copy --role learner --in zone=z3\n"

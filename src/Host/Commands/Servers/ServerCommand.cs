@@ -15,7 +15,7 @@ internal static class ServerCommand
 
         Environment variables can replace options: TKV_CONFIG, TKV_ROLE, TKV_DATA, TKV_API, TKV_HOST, TKV_ADVERTISE_HOST, TKV_PORT,
         TKV_JOIN (or TKV_SEED), TKV_SITE, TKV_PROBES, TKV_STOP_WAIT.
-        Options override these variables, variables override --set and the --config files, and these override the defaults in hocon/.
+        Options override these variables, which override --set and the --config files.
 
         Example: three nodes on this machine, each in a terminal of its own
           tkv server --data data/1 --join 127.0.0.1:2551,127.0.0.1:2552,127.0.0.1:2553
@@ -35,7 +35,7 @@ internal static class ServerCommand
     {
         var config = new Option<FileInfo[]>("--config")
         {
-            Description = "Configuration files (HOCON), such as hocon/node.conf; earlier files override later ones",
+            Description = "Configuration files (HOCON); earlier files override later ones",
             HelpName = "FILE",
             AllowMultipleArgumentsPerToken = true,
         };
@@ -180,7 +180,7 @@ internal static class ServerCommand
     public static Option<string[]> Setting() =>
         new("--set")
         {
-            Description = "Setting that overrides the --config files, such as tikv.pd.initial-stores=5",
+            Description = "Setting that overrides the --config files, such as tikv.gc.life-time=1h",
             HelpName = "KEY=VALUE",
         };
 
