@@ -25,14 +25,13 @@ public sealed class CacheTests(SharedCluster shared)
     [Fact]
     public async Task Two_servers_share_sessions_and_the_entries_of_HybridCache()
     {
-        await using var first = await StartServerAsync();
-        await using var second = await StartServerAsync();
+        await using var first = await StartServerAsync(AppContext.BaseDirectory);
+        await using var second = await StartServerAsync(Path.Combine(Checkout.Root, "docs"));
         using var browser = new HttpClient();
-        Assert.Equal("1", await browser.GetStringAsync(first.Urls.Single()));
+        foreach (var (visit, server) in new[] { first, second, first, second }.Index())
+            Assert.Equal($"{visit + 1}", await browser.GetStringAsync(server.Urls.Single()));
+        Assert.Contains("<key ", await shared.Cluster.Client.Raw.GetStringAsync("data-protection/keys"));
         await first.Services.GetRequiredService<HybridCache>().SetAsync("price", 40);
-        // A session is saved after its response, and a stop waits for that.
-        await first.StopAsync();
-        Assert.Equal("2", await browser.GetStringAsync(second.Urls.Single()));
         Assert.Equal(
             40,
             await second
@@ -68,21 +67,23 @@ public sealed class CacheTests(SharedCluster shared)
         Assert.Equal((8 << 20) - 100, (await new TikvCache(client, _ahead).GetAsync("large"))!.Length);
     }
 
-    private async Task<WebApplication> StartServerAsync()
+    private async Task<WebApplication> StartServerAsync(string contentRoot)
     {
-        var builder = WebApplication.CreateSlimBuilder(["--urls", "http://127.0.0.1:0"]);
+        var builder = WebApplication.CreateSlimBuilder(["--urls", "http://127.0.0.1:0", "--contentRoot", contentRoot]);
         builder.Logging.ClearProviders();
         var endpoint = shared.Cluster.ConnectionString;
         // begin
         builder.Services.AddTikvClient(endpoint).AddTikvCache(cache => cache.KeyPrefix = "shop-cache/");
+        builder.Services.AddDataProtection().PersistKeysToTikv();
         builder.Services.AddSession();
         builder.Services.AddHybridCache();
         // end
         var app = builder.Build();
         app.UseSession();
-        app.MapGet("/", (HttpContext http) =>
+        app.MapGet("/", async (HttpContext http, CancellationToken aborted) =>
         {
             http.Session.SetInt32("visits", (http.Session.GetInt32("visits") ?? 0) + 1);
+            await http.Session.CommitAsync(aborted);
             return http.Session.GetInt32("visits");
         });
         await app.StartAsync();
