@@ -36,7 +36,7 @@ public sealed record TikvNodeOptions : IBindableOptions
 
     /// <summary>
     /// The port of the actor protocol, which nodes use among themselves. 0: any free port; allowed only for the role
-    /// client.
+    /// client, because a cluster remembers the addresses of the others. For tests, see <see cref="TikvTestServices"/>.
     /// </summary>
     public int Port { get; set; } = NodeOptions.DefaultPort;
 
@@ -120,6 +120,9 @@ public sealed record TikvNodeOptions : IBindableOptions
     /// <summary>Settings that are parsed already. <see cref="Settings"/> overrides them.</summary>
     internal Config? Config { get; set; }
 
+    /// <summary>Settings that override all others.</summary>
+    internal Config? Overrides { get; init; }
+
     /// <summary>Settings with absolute paths, which replace the relative ones that were given.</summary>
     internal IReadOnlyDictionary<string, string> ResolvedPaths { get; init; } = new Dictionary<string, string>();
 
@@ -188,6 +191,7 @@ public sealed record TikvNodeOptions : IBindableOptions
         try
         {
             var config = ToNodeOptions().ToConfig();
+            config = Overrides?.WithFallback(config) ?? config;
             return FindProblem(config) is { } problem
                 ? throw new ConfigurationException($"{nameof(TikvNodeOptions)}.{problem}")
                 : config;
@@ -235,7 +239,8 @@ public sealed record TikvNodeOptions : IBindableOptions
             return $"{nameof(Host)} is empty: it must be the name or address under which other nodes reach this one";
         if (Port < (isClient ? 0 : 1) || Port > IPEndPoint.MaxPort)
             return $"{nameof(Port)} = {Port} is not allowed: "
-                + "it must be 1 to 65535, or 0 on a node with the role client";
+                + "it must be 1 to 65535, or 0 on a node with the role client. "
+                + "In a test, services.UseTikvTestNode() chooses free ports";
         if (PublicPort is < 1 or > IPEndPoint.MaxPort)
             return $"{nameof(PublicPort)} = {PublicPort} is not allowed: it must be 1 to 65535";
         if (JoinConfig.Read(config) is { IsStandalone: true, MayRunPd: false })

@@ -7,6 +7,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Client;
@@ -38,6 +39,7 @@ public sealed class TikvService
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _gate = new();
     private volatile TikvNode? _node;
+    private bool _isBorrowed;
     private Task? _started;
     private Task? _stopped;
     private Task _watching = Task.CompletedTask;
@@ -46,12 +48,14 @@ public sealed class TikvService
     /// <param name="startShared">
     /// Starts the node in the application's actor system. Null: the node gets its own actor system.
     /// </param>
+    /// <param name="client">The node's client. Null: the node creates one.</param>
     /// <exception cref="ConfigurationException">An option is missing, malformed or out of range.</exception>
     internal TikvService(
         TikvNodeOptions options,
         ILoggerFactory loggers,
         IServiceProvider? application,
-        Func<Task<TikvNode>>? startShared = null
+        Func<Task<TikvNode>>? startShared = null,
+        TikvClient? client = null
     )
     {
         _loggers = new NodeLogger.Target(loggers, _logQueue);
@@ -66,16 +70,17 @@ public sealed class TikvService
             ResolvedPaths = PathSettings.Resolve(options.ToCheckedConfig(), root),
         };
         _config = _options.ToCheckedConfig();
-        Client = NodeTransport.CreateClient(
-            options.Client with
-            {
-                LoggerFactory = options.Client.LoggerFactory ?? loggers,
-                Site = options.Client.Site ?? NodeOptions.SiteIn(_config),
-                Tls = root.Resolve(options.Client.Tls),
-            },
-            ClientPortSettings.From(_config),
-            FindPorts
-        );
+        Client = client
+            ?? NodeTransport.CreateClient(
+                options.Client with
+                {
+                    LoggerFactory = options.Client.LoggerFactory ?? loggers,
+                    Site = options.Client.Site ?? NodeOptions.SiteIn(_config),
+                    Tls = root.Resolve(options.Client.Tls),
+                },
+                ClientPortSettings.From(_config),
+                FindPorts
+            );
         if (_lifetime is not null)
         {
             var host = application!.GetRequiredService<IOptions<HostOptions>>().Value;
@@ -132,6 +137,15 @@ public sealed class TikvService
         }
     }
 
+    /// <summary>Returns a view of this running node with another client. Its stop only closes that client.</summary>
+    internal TikvService Borrow(TikvClient? client) =>
+        new(_options, NullLoggerFactory.Instance, application: null, client: client)
+        {
+            _node = Node,
+            _started = Task.CompletedTask,
+            _isBorrowed = true,
+        };
+
     internal async Task<bool> IsReadyAsync() =>
         await CheckHealthAsync().ConfigureAwait(false) is { Status: HealthStatus.Healthy };
 
@@ -169,7 +183,7 @@ public sealed class TikvService
     internal Task StopAsync(bool transfersLeaders = true)
     {
         lock (_gate)
-            return _stopped ??= Task.Run(() => StopNodeAsync(transfersLeaders));
+            return _stopped ??= Task.Run(() => _isBorrowed ? CloseClientAsync() : StopNodeAsync(transfersLeaders));
     }
 
     /// <inheritdoc cref="SafeShutdownGate.WaitAsync"/>
@@ -228,7 +242,7 @@ public sealed class TikvService
                 e.Port,
                 e.Setting,
                 e.GetBaseException(),
-                $"{nameof(TikvNodeOptions)}.{option}"
+                $"{nameof(TikvNodeOptions)}.{option} (in a test, call UseTikvTestNode)"
             );
         }
     }

@@ -37,11 +37,12 @@ public static class TikvServices
             .Configure(configure)
             .AddLogging()
             .AddSingleton(provider => new NodeHostedService(
-                new TikvService(
-                    provider.GetRequiredService<IOptions<TikvNodeOptions>>().Value,
-                    provider.GetRequiredService<ILoggerFactory>(),
-                    provider
-                )
+                provider.GetService<TestSandbox>()?.Node
+                    ?? new TikvService(
+                        provider.GetRequiredService<IOptions<TikvNodeOptions>>().Value,
+                        provider.GetRequiredService<ILoggerFactory>(),
+                        provider
+                    )
             ));
         services.AddSingleton(provider => provider.GetRequiredService<NodeHostedService>().Node);
         services.AddHostedService(provider => provider.GetRequiredService<NodeHostedService>());

@@ -1,8 +1,8 @@
 using System.Net;
-using System.Net.Sockets;
 using Akka.Configuration;
 using Microsoft.Extensions.Logging.Abstractions;
 using TiKvActors.Client;
+using TiKvActors.Hosting.Applications;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Routing;
 
@@ -10,7 +10,8 @@ namespace TiKvActors.Hosting;
 
 /// <summary>
 /// A throw-away cluster for tests. It runs in the test's process, on free ports of 127.0.0.1, with its data in a
-/// temporary directory. A start takes a few seconds, so let tests share a cluster. Thread-safe.
+/// temporary directory. A start takes a few seconds, so let tests share a cluster: see
+/// <see cref="TikvTestServices.UseTikvTestCluster"/>. Thread-safe.
 /// </summary>
 /// <example>
 /// <code>
@@ -21,9 +22,9 @@ namespace TiKvActors.Hosting;
 public sealed class TikvTestCluster : IAsyncDisposable
 {
     private const int MaxPdNodes = 3;
-    private const int PortsPerNode = 4;
 
     private readonly DirectoryInfo _directory;
+    private readonly List<PortReservation> _ports = [];
     private readonly Lazy<Task> _disposal;
 
     private TikvTestCluster(DirectoryInfo directory, IReadOnlyList<TikvService> nodes)
@@ -33,7 +34,7 @@ public sealed class TikvTestCluster : IAsyncDisposable
         _disposal = new Lazy<Task>(StopAsync);
     }
 
-    /// <summary>The connection string for further clients, for example that of the application under test.</summary>
+    /// <summary>The connection string for further clients, for example in another process.</summary>
     public string ConnectionString =>
         string.Join(',', Nodes.Take(MaxPdNodes).Select(node => node.Node.Ports!.PdAddress));
 
@@ -64,7 +65,7 @@ public sealed class TikvTestCluster : IAsyncDisposable
         var cluster = new TikvTestCluster(Directory.CreateTempSubdirectory("tikv-test-"), nodes.AsReadOnly());
         try
         {
-            foreach (var node in OptionsOfNodes(options.Nodes, cluster._directory.FullName))
+            foreach (var node in cluster.PlaceNodes(options.Nodes))
             {
                 options.ConfigureNode?.Invoke(node);
                 nodes.Add(
@@ -110,25 +111,28 @@ public sealed class TikvTestCluster : IAsyncDisposable
         // Close all clients while the cluster can still remove their locks.
         await Task.WhenAll(Nodes.Select(node => node.Client.DisposeAsync().AsTask())).ConfigureAwait(false);
         await Task.WhenAll(Nodes.Select(node => node.StopAsync(transfersLeaders: false))).ConfigureAwait(false);
+        _ports.ForEach(ports => ports.Dispose());
         _directory.Delete(recursive: true);
     }
 
-    private static IEnumerable<TikvNodeOptions> OptionsOfNodes(int count, string directory)
+    private IEnumerable<TikvNodeOptions> PlaceNodes(int count)
     {
-        var ports = FindFreePorts(count * PortsPerNode).Chunk(PortsPerNode).ToList();
-        string[] join = count == 1 ? [] : [.. ports.Take(MaxPdNodes).Select(own => $"{IPAddress.Loopback}:{own[0]}")];
-        return ports.Select(
+        while (_ports.Count < count)
+            _ports.Add(PortReservation.Acquire());
+        string[] join =
+            count == 1 ? [] : [.. _ports.Take(MaxPdNodes).Select(own => $"{IPAddress.Loopback}:{own.Port}")];
+        return _ports.Select(
             (own, i) =>
                 new TikvNodeOptions
                 {
                     Roles = i < MaxPdNodes ? [TikvRoles.Pd, TikvRoles.Store] : [TikvRoles.Store],
-                    DataDirectory = Path.Combine(directory, $"node-{i + 1}"),
-                    Port = own[0],
+                    DataDirectory = Path.Combine(_directory.FullName, $"node-{i + 1}"),
+                    Port = own.Port,
                     Join = join,
                     Config = ConfigurationFactory.ParseString(
                         FormattableString.Invariant(
                             $$"""
-                            tikv.grpc { pd-port = {{own[1]}}, port = {{own[2]}}, status-port = {{own[3]}} }
+                            {{own.ClientPorts}}
                             tikv.resources.share = {{0.5 / count}}
                             akka.cluster.periodic-tasks-initial-delay = 100ms
                             """
@@ -136,25 +140,5 @@ public sealed class TikvTestCluster : IAsyncDisposable
                     ),
                 }
         );
-    }
-
-    /// <summary>Lets the system choose the ports. They are held until all are chosen, so that they differ.</summary>
-    private static int[] FindFreePorts(int count)
-    {
-        var sockets = new List<Socket>();
-        try
-        {
-            while (sockets.Count < count)
-            {
-                sockets.Add(new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp));
-                sockets[^1].Bind(new IPEndPoint(IPAddress.Loopback, 0));
-            }
-
-            return [.. sockets.Select(socket => ((IPEndPoint)socket.LocalEndPoint!).Port)];
-        }
-        finally
-        {
-            sockets.ForEach(socket => socket.Dispose());
-        }
     }
 }

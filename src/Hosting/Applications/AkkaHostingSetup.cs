@@ -22,6 +22,10 @@ internal sealed class AkkaHostingSetup(TikvNodeOptions options, SharedActorSyste
     private readonly Lock _gate = new();
     private TikvService? _service;
 
+    public TikvNodeOptions Options => options;
+
+    public bool SharesActorSystem => shared is not null;
+
     /// <exception cref="InvalidOperationException">The application has no node.</exception>
     public static TikvService ServiceOf(ActorSystem system)
     {
@@ -49,12 +53,13 @@ internal sealed class AkkaHostingSetup(TikvNodeOptions options, SharedActorSyste
         if (services.GetService<TikvService>() is not null)
             throw new ConfigurationException(SecondNode);
         var lifetime = services.GetService<IHostApplicationLifetime>();
-        var node = new TikvService(
-            options,
-            services.GetService<ILoggerFactory>() ?? NullLoggerFactory.Instance,
-            services,
-            shared is null ? null : () => shared.StartAsync(system)
-        );
+        var node = services.GetService<TestSandbox>()?.Node
+            ?? new TikvService(
+                options,
+                services.GetService<ILoggerFactory>() ?? NullLoggerFactory.Instance,
+                services,
+                shared is null ? null : () => shared.StartAsync(system)
+            );
         // No service can be added any more. This event is the only other way to make the host wait for the node.
         lifetime?.ApplicationStopped.Register(new NodeHostedService(node).Dispose);
         // Akka.Hosting terminates a shared system among the host's services, so the node must wait before they stop.

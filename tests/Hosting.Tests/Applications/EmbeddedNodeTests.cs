@@ -90,7 +90,8 @@ public sealed class EmbeddedNodeTests : IDisposable
         using var host = _application.Build(services => services.AddTikvNode(_application.Place));
         var refusal = await Assert.ThrowsAsync<PortInUseException>(() => host.StartAsync());
         Assert.Equal(
-            $"port {port} on 127.0.0.1 is in use: stop the program that listens there, or change {option}",
+            $"port {port} on 127.0.0.1 is in use: stop the program that listens there, or change {option} "
+                + "(in a test, call UseTikvTestNode)",
             refusal.Message
         );
         Assert.IsType<SocketException>(refusal.InnerException);

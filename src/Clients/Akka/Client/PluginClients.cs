@@ -4,6 +4,7 @@ using Akka.Actor;
 using Akka.Configuration;
 using Akka.DependencyInjection;
 using Microsoft.Extensions.Logging;
+using TiKvActors.Client.Configuration;
 
 namespace TiKvActors.Client;
 
@@ -16,6 +17,11 @@ internal sealed class PluginClients(ActorSystem system) : IExtension
 
     /// <summary>The application's loggers; null without Akka.Hosting.</summary>
     public ILoggerFactory? Loggers => FindService<ILoggerFactory>();
+
+    private IClientRedirect? Redirect =>
+        system.Settings.Setup.Get<ClientRedirectSetup>() is { HasValue: true } setup
+            ? setup.Value.Redirect
+            : FindService<IClientRedirect>();
 
     public static PluginClients Of(ActorSystem system) => system.WithExtension<PluginClients, Provider>();
 
@@ -52,7 +58,8 @@ internal sealed class PluginClients(ActorSystem system) : IExtension
         {
             if (_owned.TryGetValue(connectionString, out var client))
                 return client;
-            client = new TikvClient(connectionString, new TikvClientOptions { LoggerFactory = Loggers });
+            var options = new TikvClientOptions { LoggerFactory = Loggers }.Apply(connectionString);
+            client = Redirect?.CreateClient(options) ?? new TikvClient(options);
             system.RegisterOnTermination(client.Dispose);
             return _owned[connectionString] = client;
         }

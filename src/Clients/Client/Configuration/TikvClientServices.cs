@@ -30,7 +30,7 @@ public static class TikvClientServices
         this IServiceCollection services,
         string connectionString,
         Action<TikvClientOptions>? configure = null
-    ) => services.Add(name: null, options => options.Apply(connectionString), configure);
+    ) => services.Add(name: null, Reading(connectionString), configure);
 
     /// <summary>Adds a client, and the health check <c>tikv</c>.</summary>
     /// <param name="section">
@@ -43,7 +43,7 @@ public static class TikvClientServices
         this IServiceCollection services,
         IConfiguration section,
         Action<TikvClientOptions>? configure = null
-    ) => services.Add(name: null, options => Bind(options, section), configure);
+    ) => services.Add(name: null, Reading(section), configure);
 
     /// <summary>Adds a client as a keyed service, and the health check <c>tikv-NAME</c>.</summary>
     /// <param name="name">The service key.</param>
@@ -53,7 +53,7 @@ public static class TikvClientServices
         string name,
         string connectionString,
         Action<TikvClientOptions>? configure = null
-    ) => services.Add(Required(name), options => options.Apply(connectionString), configure);
+    ) => services.Add(Required(name), Reading(connectionString), configure);
 
     /// <summary>Adds a client as a keyed service, and the health check <c>tikv-NAME</c>.</summary>
     /// <param name="name">The service key.</param>
@@ -63,7 +63,7 @@ public static class TikvClientServices
         string name,
         IConfiguration section,
         Action<TikvClientOptions>? configure = null
-    ) => services.Add(Required(name), options => Bind(options, section), configure);
+    ) => services.Add(Required(name), Reading(section), configure);
 
     /// <summary>Adds the services and the health check of a client.</summary>
     /// <param name="serviceKey">Null for the client without a key.</param>
@@ -77,7 +77,8 @@ public static class TikvClientServices
             services.Any(service => service.ServiceType == typeof(TikvClient) && Equals(service.ServiceKey, serviceKey))
         )
             throw new InvalidOperationException(
-                "the services already have this client: add others with AddKeyedTikvClient and a new name"
+                "the services already have this client: add others with AddKeyedTikvClient and a new name. "
+                    + "To replace it in a test, call UseTikvTestNode or UseTikvTestCluster (package TiKvActors.Hosting)"
             );
         services.AddKeyedSingleton(serviceKey, (provider, _) => create(provider));
         services.AddKeyedSingleton<ITikvClient>(serviceKey, (provider, _) => Resolve(provider));
@@ -111,42 +112,50 @@ public static class TikvClientServices
     private static IServiceCollection Add(
         this IServiceCollection services,
         string? name,
-        Action<TikvClientOptions> read,
+        Action<TikvClientOptions, IServiceProvider> read,
         Action<TikvClientOptions>? configure
     )
     {
         services.AddTikvClient(name, provider =>
         {
             var options = provider.GetRequiredService<IOptionsMonitor<TikvClientOptions>>().Get(name);
-            return new TikvClient(
-                options with
-                {
-                    LoggerFactory = options.LoggerFactory ?? provider.GetService<ILoggerFactory>(),
-                }
-            );
+            options = options with { LoggerFactory = options.LoggerFactory ?? provider.GetService<ILoggerFactory>() };
+            return provider.GetService<IClientRedirect>()?.CreateClient(options) ?? new TikvClient(options);
         });
-        // A connector reads the TLS files.
         services
             .AddOptions<TikvClientOptions>(name)
-            .Configure(read + configure)
-            .PostConfigure<IServiceProvider>(
-                (options, provider) => options.Tls = ContentRoot.Of(provider).Resolve(options.Tls)
-            )
-            .PostConfigure(options => new GrpcConnector(options.Validated()).Dispose())
+            .Configure(read)
+            .Configure(options => configure?.Invoke(options))
+            .PostConfigure<IServiceProvider>(Validate)
             .ValidateOnStart();
         return services;
     }
 
-    private static void Bind(TikvClientOptions options, IConfiguration section)
+    private static Action<TikvClientOptions, IServiceProvider> Reading(string connectionString) =>
+        (options, provider) => options.Apply(IsUnderTest(provider) ? connectionString ?? "" : connectionString);
+
+    private static Action<TikvClientOptions, IServiceProvider> Reading(IConfiguration section) =>
+        (options, provider) =>
+        {
+            if (section is IConfigurationSection named && !named.Exists() && !IsUnderTest(provider))
+                throw new InvalidRequestException(
+                    $"the configuration has no section {named.Path}: set {named.Path}:Endpoints"
+                );
+            if (section is IConfigurationSection { Value: { } connectionString })
+                options.Apply(connectionString);
+            StrictOptionsBinder.Bind(options, section);
+        };
+
+    private static void Validate(TikvClientOptions options, IServiceProvider provider)
     {
-        if (section is IConfigurationSection named && !named.Exists())
-            throw new InvalidRequestException(
-                $"the configuration has no section {named.Path}: set {named.Path}:Endpoints"
-            );
-        if (section is IConfigurationSection { Value: { } connectionString })
-            options.Apply(connectionString);
-        StrictOptionsBinder.Bind(options, section);
+        options.Tls = ContentRoot.Of(provider).Resolve(options.Tls);
+        // A connector reads the TLS files.
+        if (!IsUnderTest(provider))
+            new GrpcConnector(options.Validated()).Dispose();
     }
+
+    /// <summary>An application under test needs neither endpoints nor certificates.</summary>
+    private static bool IsUnderTest(IServiceProvider provider) => provider.GetService<IClientRedirect>() is not null;
 
     private static string Required(string name)
     {
