@@ -4,6 +4,8 @@
 //     curl localhost:5000/customers/ada/orders
 //     curl -X PUT localhost:5000/deliveries/2030-01-31/1
 //     ./tkv txn scan --tuples
+// An order for a "piano" can't be packed, and appears at /set-aside after three attempts. The tests need no playground:
+//     dotnet test samples/WebApi.Tests
 
 using OpenTelemetry.Trace;
 using TiKvActors.Client;
@@ -49,12 +51,12 @@ app.MapPost("/customers/{customer}/orders", async (string customer, NewOrder req
         await transaction.PutObjectAsync(Order.Key(number), order);
         await transaction.PutObjectAsync(byReference, number);
         await transaction.PutObjectAsync(new TupleKey("order-by-customer", customer, number), number);
-        await transaction.PutObjectAsync(Packer.Queue.Append(number), number);
+        await Packer.EnqueueAsync(transaction, number);
         return order;
     });
 });
 
-// Lists a customer's orders, the newest first. The answer names the next page.
+// Lists a customer's orders, the newest first. The response names the next page.
 app.MapGet("/customers/{customer}/orders", async (string customer, string? page, int size = 20) =>
 {
     using var snapshot = await transactions.SnapshotAsync();
@@ -72,7 +74,7 @@ app.MapPut("/deliveries/{day}/{number}", (DateOnly day, long number) => transact
             return Results.NotFound();
         if (order.Delivery is { } booked)
             return booked == day ? Results.NoContent() : Results.Conflict("the order has another day");
-        var ofDay = new TupleKey("delivery", day.DayNumber);
+        var ofDay = new TupleKey("delivery", day);
         if (await transaction.ScanPrefixAsync(ofDay).CountAsync() >= DeliveriesPerDay)
             return Results.Conflict("the day is fully booked");
         await transaction.PutObjectAsync(ofDay.Append(number), number);
@@ -81,6 +83,11 @@ app.MapPut("/deliveries/{day}/{number}", (DateOnly day, long number) => transact
     }));
 
 app.MapGet("/packed", () => transactions.GetCounterAsync(Packer.Packed));
+app.MapGet("/set-aside", () =>
+    transactions
+        .ScanPrefixAsync(Packer.SetAside)
+        .ToDictionaryAsync(pair => TupleKey.FromBytes(pair.Key).Get<long>(1), pair => pair.ValueString)
+);
 
 app.MapHealthChecks("/health");
 app.Run();
@@ -90,43 +97,4 @@ record NewOrder(string Reference, string Item);
 record Order(long Number, string Customer, string Item, bool IsPacked = false, DateOnly? Delivery = null)
 {
     public static TupleKey Key(long number) => new("order", number);
-}
-
-/// <summary>
-/// Packs the orders in the queue. Each instance of the service has a packer, and each gets other orders.
-/// </summary>
-class Packer(ITikvClient tikv, ILogger<Packer> log) : BackgroundService
-{
-    public static readonly TupleKey Queue = new("to-pack");
-    public static readonly TupleKey Packed = new("packed");
-
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
-    {
-        var options = new TransactionOptions { Pessimistic = true };
-        while (true)
-        {
-            try
-            {
-                if (await tikv.Transactions.RunAsync(PackNextAsync, options, stoppingToken))
-                    continue;
-            }
-            catch (TikvException e)
-            {
-                log.LogWarning(e, "Packing has failed, and will be retried");
-            }
-
-            await Task.Delay(TimeSpan.FromSeconds(1), stoppingToken);
-        }
-    }
-
-    private static async Task<bool> PackNextAsync(ITransaction transaction)
-    {
-        if (await transaction.LockAvailableObjectsAsync<long>(KeyRange.Prefix(Queue)) is not [var job])
-            return false;
-        var order = await transaction.LockObjectAsync<Order>(Order.Key(job.Value));
-        await transaction.PutObjectAsync(Order.Key(job.Value), order! with { IsPacked = true });
-        await transaction.AddToCounterAsync(Packed);
-        await transaction.DeleteAsync(job.Key);
-        return true;
-    }
 }

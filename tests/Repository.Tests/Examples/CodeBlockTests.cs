@@ -5,7 +5,7 @@ namespace TiKvActors.Repository.Tests.Examples;
 /// <summary>
 /// Checks that a test runs each block of code in the pages for users. The test has the block's text between a line
 /// <c>// begin</c> and a line <c>// end</c>. Only the white space and the stand-ins may differ, and the block's using
-/// directives are at the top of the file.
+/// directives are at the top of the file. A block may also be an excerpt of a sample.
 /// </summary>
 public sealed partial class CodeBlockTests
 {
@@ -29,6 +29,7 @@ public sealed partial class CodeBlockTests
         ("_application.Place", "node => node.DataDirectory = \"data\""),
         ("bucket", "\"s3://backups/shop\""),
         ("sqlReadJournal", "system.ReadJournalFor<SqlReadJournal>(SqlReadJournal.Identifier)"),
+        ("clock.GetUtcNow()", "DateTimeOffset.UtcNow"),
         ("console.", "Console."),
     ];
 
@@ -52,6 +53,8 @@ public sealed partial class CodeBlockTests
     public void Block_of_code_is_a_marked_region_of_a_test()
     {
         var untested = _blocks.Where(block => !_regions.Any(region => Shows(block.Code, region))).ToList();
+        var samples = Checkout.Files("samples", "*.cs").Select(path => Squeeze(Page.Read(path).Text)).ToList();
+        untested.RemoveAll(block => samples.Any(sample => sample.Contains(CodeOf(block.Code))));
         foreach (var (page, text, reason) in _exceptions)
             Assert.True(
                 untested.RemoveAll(block => block.Page == page && block.Code.Contains(text)) == 1,
@@ -70,8 +73,10 @@ public sealed partial class CodeBlockTests
         );
 
     private static bool Shows(string block, (string Code, string Source) region) =>
-        Squeeze(UsingDirective().Replace(block, "")) == region.Code
+        CodeOf(block) == region.Code
         && UsingDirective().Matches(block).All(directive => region.Source.Contains(directive.Value));
+
+    private static string CodeOf(string block) => Squeeze(UsingDirective().Replace(block, ""));
 
     private static string Squeeze(string code) => code.Replace(" ", "").Replace("\n", "");
 

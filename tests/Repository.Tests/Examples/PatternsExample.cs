@@ -31,31 +31,87 @@ internal static class PatternsExample
 
         // begin
         var numbers = new TikvSequence(client.Transactions, new TupleKey("last-job"));
-        var jobs = new TupleKey("job");
         var number = await numbers.NextAsync();
-        await client.Transactions.RunAsync(transaction => transaction.PutObjectAsync(jobs.Append(number), "send mail"));
         // end
-
-        // begin
-        var hasWorked = await client.Transactions.RunAsync(
-            async transaction =>
-            {
-                if (await transaction.LockAvailableObjectsAsync<string>(KeyRange.Prefix(jobs)) is not [var job])
-                    return false;
-                console.WriteLine($"working: {job.Value}");
-                await transaction.DeleteAsync(job.Key);
-                return true;
-            },
-            new TransactionOptions { Pessimistic = true }
-        );
-        // end
-        Assert.True(hasWorked);
+        await RunQueueAsync(client, number, console);
 
         // begin
         await client.Transactions.RunAsync(transaction => transaction.AddToCounterAsync(new TupleKey("visits"), 3));
         long visits = await client.Transactions.GetCounterAsync(new TupleKey("visits"));
         // end
         Assert.Equal(3, visits);
+    }
+
+    private static async Task RunQueueAsync(ITikvClient client, long number, TextWriter console)
+    {
+        var clock = new ShiftedClock();
+        // begin
+        var jobs = new TupleKey("job");
+        await client.Transactions.RunAsync(transaction =>
+            transaction.PutAsync(jobs.Append(clock.GetUtcNow(), number, 0), "send mail")
+        );
+        // end
+        await client.Transactions.RunAsync(transaction =>
+            transaction.PutAsync(jobs.Append(DateTimeOffset.UnixEpoch, 0, 0), "poison")
+        );
+        foreach (var (minutes, dueJobs) in new[] { (0, 2), (1, 1), (2, 0), (3, 1), (60, 0) })
+        {
+            clock.Shift = TimeSpan.FromMinutes(minutes);
+            for (var i = 0; i < dueJobs; i++)
+                Assert.True(await RunJobAsync(client, jobs, clock, console));
+            Assert.False(await RunJobAsync(client, jobs, clock, console));
+        }
+
+        Assert.Equal("poison", await client.Transactions.GetStringAsync(new TupleKey("failed-job", 0)));
+        var done = await client.Transactions.ScanPrefixAsync(new TupleKey("done")).SingleAsync();
+        Assert.Equal("send mail", done.ValueString);
+    }
+
+    private static async Task<bool> RunJobAsync(
+        ITikvClient client,
+        TupleKey jobs,
+        TimeProvider clock,
+        TextWriter console
+    )
+    {
+        // begin
+        var hasWorked = await client.Transactions.RunAsync(
+            async transaction =>
+            {
+                var due = new KeyRange(jobs, jobs.Append(clock.GetUtcNow()));
+                if (await transaction.LockAvailableAsync(due) is not [var job])
+                    return false;
+                await transaction.DeleteAsync(job.Key);
+                var claimed = transaction.SetSavepoint();
+                try
+                {
+                    await WorkAsync(transaction, job.ValueString);
+                }
+                catch (Exception error) when (transaction.IsOpen)
+                {
+                    console.WriteLine($"failed: {error.Message}");
+                    transaction.RollBackTo(claimed);
+                    var key = TupleKey.FromBytes(job.Key);
+                    var id = key.Get<long>(2);
+                    var failures = key.Get<int>(3) + 1;
+                    var retry = jobs.Append(clock.GetUtcNow().AddMinutes(failures), id, failures);
+                    await transaction.PutAsync(failures < 3 ? retry : new TupleKey("failed-job", id), job.Value);
+                }
+
+                return true;
+            },
+            new TransactionOptions { Pessimistic = true }
+        );
+        // end
+        return hasWorked;
+
+        async Task WorkAsync(ITransaction transaction, string job)
+        {
+            await transaction.PutAsync(new TupleKey("done", job), job);
+            if (job == "poison")
+                throw new InvalidDataException(job);
+            console.WriteLine($"working: {job}");
+        }
     }
 
     private static async Task<bool> BookAsync(ITikvClient client, string guest)
@@ -74,5 +130,12 @@ internal static class PatternsExample
         );
         // end
         return isBooked;
+    }
+
+    private sealed class ShiftedClock : TimeProvider
+    {
+        public TimeSpan Shift { get; set; }
+
+        public override DateTimeOffset GetUtcNow() => base.GetUtcNow() + Shift;
     }
 }

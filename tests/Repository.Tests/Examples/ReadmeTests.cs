@@ -46,7 +46,10 @@ public class ReadmeTests(SharedPlayground cluster)
         var console = new StringWriter { NewLine = "\n" };
         await using var client = new TikvClient(cluster.Endpoint);
         await PatternsExample.RunAsync(client, console);
-        Assert.Equal("9: pears\n10: figs\nworking: send mail\n", console.ToString());
+        Assert.Equal(
+            "9: pears\n10: figs\nfailed: poison\nworking: send mail\nfailed: poison\nfailed: poison\n",
+            console.ToString()
+        );
     }
 
     [Fact]
