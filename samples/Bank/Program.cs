@@ -13,22 +13,17 @@ await client.Transactions.RunAsync(async opening =>
 });
 
 // After a conflict, RunAsync runs the transfer again.
-await Task.WhenAll(
-    Enumerable
-        .Range(0, 100)
-        .Select(_ =>
-            client.Transactions.RunAsync(async transfer =>
-            {
-                var from = accounts[Random.Shared.Next(4)];
-                var to = accounts[Random.Shared.Next(4)];
-                await transfer.PutObjectAsync(from, await transfer.GetObjectAsync<int>(from) - 1);
-                await transfer.PutObjectAsync(to, await transfer.GetObjectAsync<int>(to) + 1);
-            })
-        )
-);
+await Task.WhenAll(Enumerable.Range(0, 100).Select(_ => client.Transactions.RunAsync(TransferAsync)));
 
-using var snapshot = await client.Transactions.SnapshotAsync();
-var balances = await snapshot.ScanObjectsAsync<int>("bank:").ToListAsync();
+var balances = await client.Transactions.ScanObjectsAsync<int>("bank:").ToListAsync();
 foreach (var (account, balance) in balances)
     Console.WriteLine($"{account} has {balance}");
 Console.WriteLine($"total: {balances.Sum(pair => pair.Value)}");
+
+async Task TransferAsync(ITransaction transaction)
+{
+    var from = accounts[Random.Shared.Next(accounts.Length)];
+    var to = accounts[Random.Shared.Next(accounts.Length)];
+    await transaction.PutObjectAsync(from, await transaction.GetObjectAsync<int>(from) - 1);
+    await transaction.PutObjectAsync(to, await transaction.GetObjectAsync<int>(to) + 1);
+}

@@ -11,7 +11,7 @@ internal sealed record Deposit(string Id, int Amount) : IAccountCommand;
 
 internal sealed record GetDeposits(string Id) : IAccountCommand;
 
-/// <summary>An account's state: its answer to both commands, and its snapshot.</summary>
+/// <summary>An account's state: its response to both commands, and its snapshot.</summary>
 internal sealed record Deposits(int[] Amounts);
 
 internal sealed record Deposited(int Amount);

@@ -1,5 +1,6 @@
 // One of three nodes of a bank, with sharded persistent accounts, a projection, and no other database. README.md shows
 // how to run it.
+
 using Akka.Actor;
 using Akka.Cluster.Hosting;
 using Akka.Cluster.Sharding;
@@ -50,18 +51,16 @@ var app = builder.Build();
 app.MapHealthChecks("/health");
 app.MapPost("/accounts/{id}/{amount}", (string id, int amount) => AskAsync(new Deposit(id, amount)));
 app.MapGet("/accounts/{id}", (string id) => AskAsync(new GetDeposits(id)));
-app.MapGet("/statements", async (ITikvClient tikv) =>
-{
-    using var snapshot = await tikv.Transactions.SnapshotAsync();
-    return await snapshot
-        .ScanObjectsAsync<int[]>(StatementProjection.Prefix)
-        .ToDictionaryAsync(pair => pair.Key.ToString()[StatementProjection.Prefix.Length..], pair => pair.Value);
-});
-app.MapGet("/awake", async (IRequiredActor<Account> accounts) =>
-    (
-        await accounts.ActorRef.Ask<ShardRegionStats>(GetShardRegionStats.Instance, TimeSpan.FromSeconds(10))
-    ).Stats.Values.Sum()
+app.MapGet("/statements", (ITikvClient tikv) =>
+    tikv
+        .Transactions.ScanObjectsAsync<int[]>(StatementProjection.Prefix)
+        .ToDictionaryAsync(pair => pair.Key.ToString()[StatementProjection.Prefix.Length..], pair => pair.Value)
 );
+app.MapGet("/awake", async (IRequiredActor<Account> accounts) =>
+{
+    var shards = await accounts.ActorRef.Ask<ShardRegionStats>(GetShardRegionStats.Instance, TimeSpan.FromSeconds(10));
+    return shards.Stats.Values.Sum();
+});
 app.Run($"http://127.0.0.1:{5000 + offset + self}");
 
 async Task<IResult> AskAsync(IAccountCommand command)

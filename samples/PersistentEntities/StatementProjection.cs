@@ -38,11 +38,7 @@ internal sealed class StatementProjection(
 
     private async Task ProjectAsync(CancellationToken token)
     {
-        var offset = await tikv.Transactions.RunAsync(
-            transaction => transaction.GetObjectAsync<long>(OffsetKey, token),
-            null,
-            token
-        );
+        var offset = await tikv.Transactions.GetObjectAsync<long>(OffsetKey, token);
         await system
             .ReadJournalFor<TikvReadJournal>(TikvReadJournal.Identifier)
             .EventsByTag(DepositTagger.Tag, Offset.Sequence(offset))
@@ -58,17 +54,11 @@ internal sealed class StatementProjection(
         // A commit of an earlier run may have arrived after this run read its offset.
         var offset = await transaction.GetObjectAsync<long>(OffsetKey);
         var accounts = events.Where(e => OffsetOf(e) > offset).GroupBy(e => Prefix + e.PersistenceId).ToList();
-        foreach (
-            var (account, stored) in accounts.Zip(
-                await transaction.BatchGetAsync(accounts.Select(account => account.Key))
-            )
-        )
+        var statements = await transaction.BatchGetObjectsAsync<int[]>([.. accounts.Select(account => account.Key)]);
+        foreach (var (account, statement) in accounts.Zip(statements))
         {
-            var before = stored is null ? [] : transaction.Serializer.Deserialize<int[]>(stored)!;
-            await transaction.PutObjectAsync(
-                account.Key,
-                before.Concat(account.Select(e => ((Deposited)e.Event).Amount))
-            );
+            var amounts = account.Select(e => ((Deposited)e.Event).Amount);
+            await transaction.PutObjectAsync<int[]>(account.Key, [.. statement ?? [], .. amounts]);
         }
 
         offset = Math.Max(offset, OffsetOf(events.Last()));
