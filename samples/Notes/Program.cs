@@ -1,7 +1,9 @@
 // A web application that is its own database, on one instance or several: see docs/coding/instances.md.
+// Its node has the default ports, so stop any playground first.
 //     dotnet run --project samples/Notes -- --urls http://127.0.0.1:5001 --Passwords:admin=secret
 //     curl -X PUT -d pears http://127.0.0.1:5001/notes/shopping
-// The user admin finds the console at http://127.0.0.1:5001/tikv.
+// The user admin finds the console at http://127.0.0.1:5001/tikv. To run the tests:
+//     dotnet test samples/Notes.Tests
 
 using System.Security.Claims;
 using Microsoft.AspNetCore.Authentication;
@@ -12,6 +14,9 @@ var builder = WebApplication.CreateBuilder(args);
 builder.Logging.AddFilter("Microsoft.AspNetCore", LogLevel.Warning);
 builder.Configuration["Tikv:DataDirectory"] ??= "data/notes";
 builder.Services.AddTikvNode(builder.Configuration.GetSection("Tikv"));
+
+// With a shared key ring, each instance accepts the login cookies of the others.
+builder.Services.AddDataProtection().PersistKeysToTikv();
 builder
     .Services.AddAuthentication()
     .AddCookie(cookies =>
@@ -30,12 +35,12 @@ app.MapTikvManagement("/tikv", options =>
     .RequireAuthorization("operators");
 
 app.MapGet("/notes/{name}", async (string name, ITikvClient tikv) =>
-    await tikv.Raw.GetStringAsync(name) is { } text ? Results.Text(text) : Results.NotFound()
+    await tikv.Raw.GetStringAsync($"notes/{name}") is { } text ? Results.Text(text) : Results.NotFound()
 );
 app.MapPut("/notes/{name}", async (string name, Stream body, ITikvClient tikv) =>
 {
     using var text = new StreamReader(body);
-    await tikv.Raw.PutAsync(name, await text.ReadToEndAsync());
+    await tikv.Raw.PutAsync($"notes/{name}", await text.ReadToEndAsync());
 });
 
 // Stands in for the login that a real application has.

@@ -85,6 +85,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             lock: True
             watch: orders = 1
             cache: 40
+            key ring: ada
             health: Healthy
             unreadable: Thursday 2030-01-31
             deleted: 1, left: 0
@@ -121,7 +122,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     }
 
     [Fact]
-    public async Task Web_sample_takes_lists_member_lists_and_packs_orders_and_prints_traces()
+    public async Task Web_sample_takes_lists_books_and_packs_orders_and_prints_traces()
     {
         await using var web = await feed.StartAsync(
             feed.CopySample("WebApi"),
@@ -155,6 +156,55 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             var order = await response.EnsureSuccessStatusCode().Content.ReadFromJsonAsync<JsonElement>();
             return order.GetProperty("number").GetInt64();
         }
+    }
+
+    [Theory]
+    [InlineData("Notes")]
+    [InlineData("WebApi")]
+    public async Task Tests_of_a_sample_pass_in_parallel_and_leave_no_data_behind(string sample)
+    {
+        feed.CopySample(sample);
+        var tests = feed.CopySample($"{sample}.Tests");
+        using var temporary = new TemporaryDirectory();
+        var log = await feed.RunAsync($"dotnet test {tests} -e TMPDIR={temporary.Path} -- xUnit.MaxParallelThreads=2");
+        Assert.Contains("Passed!", log);
+        Assert.Empty(Directory.GetDirectories(temporary.Path, "tikv-*"));
+        Assert.False(Directory.Exists(feed.File($"{sample}/data")));
+    }
+
+    [Fact]
+    public async Task Session_continues_on_an_instance_with_another_home_and_content_root()
+    {
+        await feed.RunAsync(
+            "dotnet new web -o sessions --no-restore && cd sessions && mkdir a b "
+                + "&& dotnet add package Microsoft.Extensions.Caching.Hybrid --version 10.10.0 --no-restore "
+                + "&& dotnet add package TiKvActors.Client --prerelease"
+        );
+        var snippet = Examples.Page.Read("docs/coding/cache.md").Blocks.First().Code.Split("\n\n");
+        File.WriteAllText(
+            feed.File("sessions/Program.cs"),
+            $$"""
+            {{snippet[0]}}
+            var builder = WebApplication.CreateBuilder(args);
+            {{snippet[1].Replace("127.0.0.1:2379", feed.Endpoint)}}
+            var app = builder.Build();
+            app.UseSession();
+            app.Run(async http =>
+            {
+                var visits = (http.Session.GetInt32("visits") ?? 0) + 1;
+                http.Session.SetInt32("visits", visits);
+                await http.Session.CommitAsync();
+                await http.Response.WriteAsync($"{visits}");
+            });
+            app.Run("http://127.0.0.1:0");
+            """
+        );
+        await feed.RunAsync("dotnet build sessions -o sessions/out --disable-build-servers");
+        await using var first = feed.Start("cd sessions/a && HOME=$PWD exec ../out/sessions");
+        await using var second = feed.Start("cd sessions/b && HOME=$PWD exec ../out/sessions");
+        using var browser = new HttpClient();
+        foreach (var (visit, instance) in new[] { first, second, first, second }.Index())
+            Assert.Equal($"{visit + 1}", await browser.GetStringAsync(await UrlOfAsync(instance)));
     }
 
     [Fact]
@@ -290,10 +340,10 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             var from = Path.Combine(Checkout.Root, "samples", name);
             var to = Directory.CreateDirectory(File(name)).FullName;
             foreach (var source in Directory.GetFiles(from, "*.cs"))
-                System.IO.File.Copy(source, Path.Combine(to, Path.GetFileName(source)));
+                System.IO.File.Copy(source, Path.Combine(to, Path.GetFileName(source)), overwrite: true);
             var project = Regex.Replace(
                 System.IO.File.ReadAllText(Path.Combine(from, $"{name}.csproj")),
-                @"<ProjectReference Include=""[^""]*/([^/]+)\.csproj""",
+                @"<ProjectReference Include=""[^""]*/src/[^""]*?([^/]+)\.csproj""",
                 $"<PackageReference Include=\"TiKvActors.$1\" VersionOverride=\"{Version}\""
             );
             System.IO.File.WriteAllText(
@@ -309,7 +359,8 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             );
             System.IO.File.Copy(
                 Path.Combine(Checkout.Root, "Directory.Packages.props"),
-                Path.Combine(to, "Directory.Packages.props")
+                Path.Combine(to, "Directory.Packages.props"),
+                overwrite: true
             );
             return name;
         }

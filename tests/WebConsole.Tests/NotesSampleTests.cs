@@ -96,7 +96,7 @@ public sealed class NotesSampleTests : IAsyncLifetime
         await LogInAsync(page, "admin", "secret");
         await Expect(page.Locator("canvas").First).ToBeVisibleAsync();
         await browser.GoToAsync("Data");
-        await browser.Link("shopping").ClickAsync();
+        await browser.Link("notes/shopping").ClickAsync();
         await Expect(page.Locator("main")).ToContainTextAsync("pears");
         await browser.Link("Find its region").ClickAsync();
         await Expect(page.Locator("h1")).ToContainTextAsync("Region ");

@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Text.Json.Serialization;
+using Microsoft.AspNetCore.DataProtection;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
@@ -29,7 +30,7 @@ internal static class PublishedProgram
             options.Serializer = new JsonTikvSerializer(ShopJson.Default)
         );
         // end
-        builder.Services.AddTikvLocks().AddTikvCache().AddLogging();
+        builder.Services.AddTikvLocks().AddTikvCache().AddLogging().AddDataProtection().PersistKeysToTikv();
         using var host = builder.Build();
         await host.StartAsync();
         await UseServicesAsync(host.Services);
@@ -94,6 +95,9 @@ internal static class PublishedProgram
         var cache = services.GetRequiredService<IDistributedCache>();
         await cache.SetStringAsync("price", "40", options: new() { SlidingExpiration = TimeSpan.FromMinutes(5) });
         Console.WriteLine($"cache: {await cache.GetStringAsync("price")}");
+
+        var protector = services.GetDataProtector("cookies");
+        Console.WriteLine($"key ring: {protector.Unprotect(protector.Protect("ada"))}");
 
         var health = await services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
         Console.WriteLine($"health: {health.Status}");
