@@ -13,9 +13,10 @@ namespace TiKvActors.Hosting;
 public static class TikvEndpoints
 {
     /// <summary>
-    /// Maps what the management port of <c>tkv server</c> has: the console, <c>alive</c>, <c>ready</c>,
-    /// <c>safe-to-stop</c>, <c>metrics</c>, <c>config</c> and <c>cluster/members</c>. They refuse every request until
-    /// you call <c>RequireAuthorization</c> or <c>AllowAnonymous</c> on the result.
+    /// Maps the management endpoints of <c>tkv server</c>: the console, <c>alive</c>, <c>ready</c>,
+    /// <c>safe-to-stop</c>, <c>config</c> and <c>cluster/members</c>. They refuse every request until you call
+    /// <c>RequireAuthorization</c> or <c>AllowAnonymous</c> on the result. For metrics, export the meter
+    /// <c>TiKvActors</c>.
     /// </summary>
     /// <param name="routes">The application, or a group of its routes.</param>
     /// <param name="path">The path of the console, below which the other endpoints are.</param>
@@ -45,8 +46,6 @@ public static class TikvEndpoints
             group.Map("/ready", site.Probes.ReadyAsync).AllowAnonymous();
         }
 
-        if (options.AllowAnonymousMetrics)
-            group.MapGet("/metrics", site.Metrics).AllowAnonymous();
         return group;
     }
 }

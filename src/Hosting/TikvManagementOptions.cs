@@ -33,7 +33,4 @@ public sealed record TikvManagementOptions
     /// return only an HTTP status.
     /// </summary>
     public bool AllowAnonymousProbes { get; set; }
-
-    /// <summary>Whether the endpoint <c>metrics</c> needs no login. It shows no keys or values.</summary>
-    public bool AllowAnonymousMetrics { get; set; }
 }

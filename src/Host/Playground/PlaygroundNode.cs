@@ -6,7 +6,6 @@ using TiKvActors.Host.Server;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Node.Http;
 using TiKvActors.Node.Lifecycle;
-using TiKvActors.Node.Management;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;

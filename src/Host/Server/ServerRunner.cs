@@ -9,7 +9,6 @@ using TiKvActors.Host.Terminal;
 using TiKvActors.Node.Grpc;
 using TiKvActors.Node.Http;
 using TiKvActors.Node.Lifecycle;
-using TiKvActors.Node.Management;
 using TiKvActors.Protocol;
 using TiKvActors.Storage;
 using AkkaCluster = Akka.Cluster.Cluster;

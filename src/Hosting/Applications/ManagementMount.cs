@@ -20,6 +20,9 @@ internal sealed class ManagementMount
     private const string Closed =
         "these endpoints are closed: call RequireAuthorization or AllowAnonymous on the result of MapTikvManagement";
 
+    private const string NoMetrics =
+        "an embedded node has no metrics endpoint: export the meter TiKvActors (docs/coding/applications.md)";
+
     private static readonly object _adminKey = new();
 
     /// <summary>The application decides to which host names it responds.</summary>
@@ -34,11 +37,8 @@ internal sealed class ManagementMount
         _services = services;
         _options = options;
         _site = new Lazy<ManagementHandler>(CreateSite);
-        Metrics = MetricsEndpoint.Create(services);
         Probes = new StatusProbes(() => Service.IsReadyAsync());
     }
-
-    public RequestDelegate Metrics { get; }
 
     public StatusProbes Probes { get; }
 
@@ -112,7 +112,7 @@ internal sealed class ManagementMount
                 ChangesOption = $"{nameof(TikvManagementOptions)}.{nameof(_options.AllowChanges)} = true",
                 DataOption = $"{nameof(TikvManagementOptions)}.{nameof(_options.Data)}",
             },
-            Metrics,
+            ManagementHandler.Text(NoMetrics, StatusCodes.Status404NotFound).ExecuteAsync,
             _services.GetService<ActorSystem>()
         );
 }

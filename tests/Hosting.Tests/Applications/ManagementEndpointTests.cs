@@ -9,6 +9,7 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
+using OpenTelemetry.Metrics;
 
 namespace TiKvActors.Hosting.Tests.Applications;
 
@@ -25,7 +26,8 @@ public sealed class ManagementEndpointTests(ManagementEndpointTests.Shop shop)
     [InlineData("/tikv/ready", null, HttpStatusCode.OK, "")]
     [InlineData("/tikv", "operator", HttpStatusCode.OK, "<base href=\"/tikv/\"")]
     [InlineData("/shop/tikv/stores", "operator", HttpStatusCode.OK, "<base href=\"/shop/tikv/\"")]
-    [InlineData("/tikv/metrics", "operator", HttpStatusCode.OK, "tikv_store_open")]
+    [InlineData("/tikv/metrics", "operator", HttpStatusCode.NotFound, "export the meter TiKvActors")]
+    [InlineData("/metrics", null, HttpStatusCode.OK, "tikv_store_open")]
     [InlineData("/tikv/safe-to-stop", "operator", HttpStatusCode.ServiceUnavailable, "\"safe\":false")]
     [InlineData("/tikv/data", "operator", HttpStatusCode.Forbidden, "Only administrators")]
     [InlineData("/tikv/actions/split", "operator", HttpStatusCode.Forbidden, "Only administrators")]
@@ -95,6 +97,11 @@ public sealed class ManagementEndpointTests(ManagementEndpointTests.Shop shop)
                 .Services.AddAuthorizationBuilder()
                 .AddPolicy("operators", policy => policy.RequireClaim(ClaimTypes.Name, "operator", "admin"))
                 .AddPolicy("admins", policy => policy.RequireUserName("admin"));
+            // begin
+            builder
+                .Services.AddOpenTelemetry()
+                .WithMetrics(metrics => metrics.AddMeter("TiKvActors", "System.Runtime").AddPrometheusExporter());
+            // end
             var app = _app = builder.Build();
             app.UsePathBase("/shop");
             app.Use(
@@ -108,6 +115,7 @@ public sealed class ManagementEndpointTests(ManagementEndpointTests.Shop shop)
                 }
             );
             app.UseAuthorization();
+            app.MapPrometheusScrapingEndpoint();
             app.MapTikvManagement("/closed");
             // begin
             app.MapTikvManagement("/tikv", options =>

@@ -4,7 +4,7 @@ using Microsoft.AspNetCore.Routing;
 using OpenTelemetry;
 using OpenTelemetry.Metrics;
 
-namespace TiKvActors.Node.Management;
+namespace TiKvActors.Host.Management;
 
 /// <summary>Serves all metrics of this process in Prometheus' text format. Thread-safe.</summary>
 internal static class MetricsEndpoint
