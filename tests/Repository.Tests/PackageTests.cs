@@ -297,11 +297,13 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         {
             // The archives for other systems can't be run here, and each takes a minute.
             var command = $"./tkv pack --output {Packages} --version {Version} --runtimes {Runtime}";
-            await Programs.RunAsync(Bash(command));
-            // This adds to the machine's sources. The packages are unpacked here, so that no later run finds them in
-            // the machine's cache.
             var cache = Environment.GetEnvironmentVariable("NUGET_PACKAGES")
                 ?? Path.Combine(Environment.GetFolderPath(Environment.SpecialFolder.UserProfile), ".nuget", "packages");
+            // The build must also find the packages that are in a fallback folder.
+            var folders = $"NUGET_PACKAGES=$PWD/artifacts/nuget NUGET_FALLBACK_PACKAGES='{cache}'";
+            await Programs.RunAsync(Bash($"{folders} {command}"));
+            // This adds to the machine's sources. The packages are unpacked here, so that no later run finds them in
+            // the machine's cache.
             System.IO.File.WriteAllText(
                 File("nuget.config"),
                 $"""
