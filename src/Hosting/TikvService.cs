@@ -229,7 +229,8 @@ public sealed class TikvService
                 _loggers,
                 NodeLogger.GuardFor(_log),
             ];
-            return await TikvNode.StartAsync(_config, setups, StartActorsAsync).ConfigureAwait(false);
+            var predecessor = new PredecessorWait(_log.PredecessorAwaited, _stopping.Token);
+            return await TikvNode.StartAsync(_config, setups, StartActorsAsync, predecessor).ConfigureAwait(false);
         }
         catch (PortInUseException e)
         {

@@ -23,6 +23,12 @@ internal static partial class LogMessages
     [LoggerMessage(166, LogLevel.Warning, HostNameUnresolvedText)]
     public static partial void HostNameUnresolved(this ILogger log, string reason);
 
+    /// <remarks>
+    /// Normal during a restart. If the other process is not stopping, give each node its own directory and ports.
+    /// </remarks>
+    [LoggerMessage(167, LogLevel.Warning, "TKA167 Waiting to start the node: {Reason}")]
+    public static partial void PredecessorAwaited(this ILogger log, string reason);
+
     /// <remarks>Remove the cause, then start the application again.</remarks>
     [LoggerMessage(190, LogLevel.Critical, "TKA190 Stopping the application, because its node has failed: {Reason}")]
     public static partial void NodeFailed(this ILogger log, Exception cause, string reason);

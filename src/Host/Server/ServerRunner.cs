@@ -37,7 +37,13 @@ internal sealed class ServerRunner(ServerOptions options, Output output)
         await CheckNameAsync(nodeOptions, cancellation);
         var management = options.Management(nodeOptions);
         using var traces = TraceExport.Start(nodeOptions.Config ?? Config.Empty);
-        await using var node = await ReportWhileStartingAsync(() => StartAsync(nodeOptions, management));
+        var predecessor = CreatePredecessorWait(management, cancellation);
+        await using var node = await ReportWhileStartingAsync(
+            () => StartAsync(nodeOptions, management, predecessor),
+            predecessor
+        );
+        if (node is null)
+            return;
         await using var web = management.Enabled ? await ManagementServer.StartAsync(node, management) : null;
         await using var probes = options.Probes is { } probe
             ? await HealthProbeServer.StartAsync(node, probe.Host, probe.Port + options.PortOffset)
@@ -159,23 +165,47 @@ internal sealed class ServerRunner(ServerOptions options, Output output)
         output.Alert($"warning: --join {other} resolves to this node, {self}. If it means this node, {advice}");
     }
 
+    private PredecessorWait CreatePredecessorWait(ManagementSettings management, CancellationToken cancellation)
+    {
+        var predecessor = new PredecessorWait(Report, cancellation);
+        if (management.Enabled)
+            predecessor.OtherPorts.Add((management.Host, management.Port));
+        if (options.Probes is { } probe)
+            predecessor.OtherPorts.Add((probe.Host, probe.Port + options.PortOffset));
+        return predecessor;
+    }
+
     /// <summary>A disk that hangs blocks the start before the node can report anything itself.</summary>
-    private async Task<TikvNode> ReportWhileStartingAsync(Func<Task<TikvNode>> start)
+    private async Task<TikvNode?> ReportWhileStartingAsync(Func<Task<TikvNode?>> start, PredecessorWait predecessor)
     {
         var starting = Task.Run(start);
         while (await Task.WhenAny(starting, Task.Delay(_slowStartTime)) != starting)
-            Report("the node is still opening its data directory. If this lasts, check the disk");
+        {
+            if (!predecessor.IsWaiting)
+                Report("the node is still opening its data directory. If this lasts, check the disk");
+        }
+
         return await starting;
     }
 
-    private static async Task<TikvNode> StartAsync(NodeOptions nodeOptions, ManagementSettings management)
+    /// <returns>Null if the node was stopped while it waited for its predecessor.</returns>
+    private static async Task<TikvNode?> StartAsync(
+        NodeOptions nodeOptions,
+        ManagementSettings management,
+        PredecessorWait predecessor
+    )
     {
         try
         {
             return await TikvNode.StartAsync(
                 management.AddTo(nodeOptions.ToConfig()),
-                [.. nodeOptions.Setups, new StatusEndpointsSetup(MetricsEndpoint.Map)]
+                [.. nodeOptions.Setups, new StatusEndpointsSetup(MetricsEndpoint.Map)],
+                predecessor: predecessor
             );
+        }
+        catch (OperationCanceledException) when (predecessor.IsWaiting)
+        {
+            return null;
         }
         catch (ArgumentException e)
         {

@@ -1,12 +1,16 @@
 using Akka.Actor;
 using Akka.Configuration;
 using Akka.Configuration.Hocon;
+using Akka.DependencyInjection;
 using Akka.Event;
 using Akka.Hosting;
 using Akka.Serialization;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Actors.Workarounds;
+using TiKvActors.Node;
 using TiKvActors.Node.Lifecycle;
 
 namespace TiKvActors.Hosting.Applications;
@@ -58,7 +62,7 @@ internal sealed class SharedActorSystem(NodeConfig node, SerializationSetup? ser
         builder.AddSetup(
             new LogLevelGuard(_ => "the node runs in the actor system of an application, which sets the level itself")
         );
-        var serializers = AddSerializerCheck(builder, node.Hocon);
+        var serializers = AddStartChecks(builder, node);
         if (!builder.Setups.OfType<LogFilterSetup>().Any())
             builder.AddSetup(RemotingLogFilter.WithoutLostConnections);
         return new SharedActorSystem(node, serializers);
@@ -79,22 +83,38 @@ internal sealed class SharedActorSystem(NodeConfig node, SerializationSetup? ser
     }
 
     /// <summary>
-    /// Checks the settings in the only code that runs before Akka creates its serializers and opens its port. If one of
-    /// Akka's own serializers came back, Akka would only report a missing constructor.
+    /// Checks the settings and waits for a predecessor, in the only code that runs before Akka creates its serializers
+    /// and opens its port. If one of Akka's own serializers came back, Akka would only report a missing constructor.
     /// </summary>
     /// <returns>The new setup if it also creates serializers of the application; otherwise null.</returns>
-    private static SerializationSetup? AddSerializerCheck(AkkaConfigurationBuilder builder, Config config)
+    private static SerializationSetup? AddStartChecks(AkkaConfigurationBuilder builder, NodeConfig node)
     {
         var own = builder.Setups.OfType<SerializationSetup>().FirstOrDefault();
         if (builder.Setups.RemoveWhere(setup => setup is SerializationSetup) > 1)
             throw new ConfigurationException(NodeConfig.OneSerializationSetup);
+        var isFirstCall = true;
         var checking = SerializationSetup.Create(system =>
         {
-            CheckUnchanged(config, system);
+            CheckUnchanged(node.Hocon, system);
+            // Akka calls this again whenever an extension adds settings. By then the node would wait for itself.
+            if (isFirstCall)
+                WaitForPredecessor(node, system);
+            isFirstCall = false;
             return own?.CreateSerializers(system) ?? [];
         });
         builder.AddSetup(checking);
         return own is null ? null : checking;
+    }
+
+    private static void WaitForPredecessor(NodeConfig node, ActorSystem system)
+    {
+        var services = system.Settings.Setup.Get<DependencyResolverSetup>().Value.DependencyResolver;
+        var log = services.GetService<ILoggerFactory>()?.CreateLogger(NodeLogger.Category);
+        var stopping = services.GetService<IHostApplicationLifetime>()?.ApplicationStopping ?? CancellationToken.None;
+        var predecessor = new PredecessorWait(reason => log?.PredecessorAwaited(reason), stopping);
+#pragma warning disable VSTHRD002 // The constructor of the actor system can't await.
+        predecessor.WaitAsync(node).GetAwaiter().GetResult();
+#pragma warning restore VSTHRD002
     }
 
     private static void CheckUnchanged(Config config, ActorSystem system)

@@ -24,10 +24,10 @@ namespace TiKvActors.Node.Lifecycle;
 internal sealed class ActorSystemFactory(NodeConfig node)
 {
     public const string PortPath = "akka.remote.dot-netty.tcp.port";
+    public const string HostPath = "akka.remote.dot-netty.tcp.hostname";
+    public const string RolesPath = "akka.cluster.roles";
 
-    private const string HostPath = "akka.remote.dot-netty.tcp.hostname";
     private const string CertificatePath = "akka.remote.dot-netty.tcp.ssl.certificate.path";
-    private const string RolesPath = "akka.cluster.roles";
 
     /// <summary>If PD's own load slows each node that runs it, the nodes must not keep restarting in turn.</summary>
     private static readonly TimeSpan _pdMoveInterval = TimeSpan.FromMinutes(10);

@@ -91,6 +91,7 @@ internal sealed class TikvNode : IAsyncDisposable
     /// <summary>Starts a node. Its host names must resolve: see <see cref="HostNameResolver"/>.</summary>
     /// <param name="hocon">The result of <see cref="NodeOptions.ToConfig"/>.</param>
     /// <param name="restarted">Runs after each restart of the actor system. If it fails, the node stops.</param>
+    /// <param name="predecessor">Null: the start fails immediately if the directory or a port is in use.</param>
     /// <returns>The node, once its engines and ports are open. It may not have joined its cluster yet.</returns>
     /// <exception cref="StorageException">The data directory cannot be used.</exception>
     /// <exception cref="ConfigurationException">A setting is invalid, or a port lacks the TLS it needs.</exception>
@@ -98,11 +99,14 @@ internal sealed class TikvNode : IAsyncDisposable
     public static async Task<TikvNode> StartAsync(
         Config hocon,
         IEnumerable<Setup>? setups = null,
-        Func<Task>? restarted = null
+        Func<Task>? restarted = null,
+        PredecessorWait? predecessor = null
     )
     {
         // Step 1: check the settings, and create the actor system. That opens the port for other nodes.
         var config = await NodeConfig.CreateAsync(hocon, setups ?? []).ConfigureAwait(false);
+        if (predecessor is not null)
+            await predecessor.WaitAsync(config).ConfigureAwait(false);
         var factory = new ActorSystemFactory(config);
         var system = factory.Create();
         try

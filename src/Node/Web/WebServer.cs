@@ -149,7 +149,7 @@ internal static class WebServer
         || (e is not null && IsInUse(e.InnerException));
 
     /// <returns>The first IPv4 address of a name, or else its first IPv6 address; null if none.</returns>
-    private static IPAddress? AddressOf(string host)
+    public static IPAddress? AddressOf(string host)
     {
         try
         {

@@ -27,6 +27,8 @@ namespace TiKvActors.Storage.Stores;
 /// </summary>
 internal sealed class StoreDirectory : IDisposable
 {
+    public const string InUseRemedy = "stop the process that uses it, or choose another directory";
+
     private const string IdentityName = "identity";
     private const string MetaName = "meta";
 
@@ -55,6 +57,22 @@ internal sealed class StoreDirectory : IDisposable
     /// <summary>Returns whether the directory has an identity file. Needs no lock.</summary>
     public static bool HasIdentity(string root) => File.Exists(Path.Combine(root, IdentityName));
 
+    /// <summary>Checks that no process has locked the directory. Writes nothing.</summary>
+    /// <returns>A message that names the process; null if there is none.</returns>
+    public static string? CheckUnlocked(string root)
+    {
+        try
+        {
+            File.OpenHandle(LockFile(root)).Dispose();
+            return null;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // Lock creates a missing file, and reports all other errors.
+            return e is IOException error && IsLockedByAnother(error) ? DescribeUse(root) : null;
+        }
+    }
+
     /// <summary>Locks the directory. Creates it if it doesn't exist.</summary>
     /// <exception cref="StorageException">The directory is in use, or has an unsupported format.</exception>
     public static StoreDirectory Lock(string path)
@@ -63,19 +81,14 @@ internal sealed class StoreDirectory : IDisposable
         // Reading the identity refuses an unsupported directory before anything is written to it.
         if (ReadIdentity(path) is null)
             DurableFile.CreateDirectory(path);
-        var file = Path.Combine(path, "LOCK");
         FileStream held;
         try
         {
-            held = new FileStream(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
+            held = new FileStream(LockFile(path), FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
         }
         catch (IOException e) when (IsLockedByAnother(e))
         {
-            throw new StorageException(
-                $"data directory {path} is in use{DescribeLockOwner(path)}: "
-                    + "stop the process that uses it, or choose another directory",
-                e
-            );
+            throw new StorageException($"{DescribeUse(path)}: {InUseRemedy}", e);
         }
         try
         {
@@ -190,7 +203,11 @@ internal sealed class StoreDirectory : IDisposable
         return e.HResult == (OperatingSystem.IsLinux() ? WouldBlockOnLinux : WouldBlockOnMacOs);
     }
 
+    private static string LockFile(string root) => Path.Combine(root, "LOCK");
+
     private static string PidFile(string root) => Path.Combine(root, "pid");
+
+    private static string DescribeUse(string root) => $"data directory {root} is in use{DescribeLockOwner(root)}";
 
     private static string DescribeLockOwner(string root)
     {
