@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.IO.Compression;
 using System.Net;
 using System.Net.Http.Json;
@@ -249,6 +250,98 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     }
 
     [Fact]
+    public async Task Single_file_application_finds_RocksDB_and_waits_for_its_predecessor()
+    {
+        var project = await feed.NodeProject;
+        await feed.RunAsync(
+            $"dotnet publish {project} -r {Feed.Runtime} --no-self-contained -o 'single file' "
+                + "-p:PublishSingleFile=true -p:IncludeNativeLibrariesForSelfExtract=true"
+        );
+        var command =
+            $"mkdir -p elsewhere && cd elsewhere && DOTNET_BUNDLE_EXTRACT_BASE_DIR={feed.File("extracted")} "
+            + $"exec '../single file/{project}' {NodeArguments()}";
+        await using var first = feed.Start(command);
+        using var http = new HttpClient();
+        (await http.PutAsync(new Uri(await UrlOfAsync(first), "/hello/world"), null)).EnsureSuccessStatusCode();
+        Assert.Single(Directory.GetFiles(feed.File("extracted"), "librocksdb*", SearchOption.AllDirectories));
+
+        await using var second = feed.Start(command);
+        await second.PrintsAsync($"{feed.File("elsewhere/data")} is in use by process {first.Id}");
+        Assert.Equal(0, await first.TerminateAsync());
+
+        Assert.Equal("world", await http.GetStringAsync(new Uri(await UrlOfAsync(second), "/hello")));
+        Assert.Single(second.Lines, line => line.Contains("TKA167"));
+    }
+
+    [Theory]
+    [InlineData("linux-x64", "librocksdb.so")]
+    [InlineData("linux-arm64", "librocksdb.so")]
+    [InlineData("linux-musl-x64", "librocksdb-musl.so")]
+    [InlineData("osx-arm64", "librocksdb.dylib")]
+    [InlineData("win-x64", "rocksdb.dll")]
+    public async Task Application_gets_only_the_build_of_RocksDB_for_its_runtime(string runtime, string library)
+    {
+        var items = await feed.RunAsync(
+            $"dotnet msbuild {await feed.NodeProject} -restore -p:RuntimeIdentifier={runtime} -p:UseAppHost=false "
+                + "-p:DisableTransitiveFrameworkReferenceDownloads=true -t:ResolveReferences -getItem:ReferenceCopyLocalPaths"
+        );
+
+        var copied = Regex.Matches(items, @"""Identity"": "".*/rocksdb/.*/native/(.*)""");
+        Assert.Equal(library, Assert.Single(copied).Groups[1].Value);
+    }
+
+    [Fact]
+    public async Task Application_with_a_node_gets_no_preview_of_another_package()
+    {
+        using var assets = JsonDocument.Parse(
+            File.ReadAllText(feed.File($"{await feed.NodeProject}/obj/project.assets.json"))
+        );
+
+        var packages = assets.RootElement.GetProperty("libraries").EnumerateObject();
+        Assert.All(packages, package => Assert.Matches(@"^TiKvActors\.|/[\d.]+$", package.Name));
+    }
+
+    [Fact]
+    public async Task Dotnet_watch_ignores_the_files_of_a_node_but_not_the_sources_in_Data()
+    {
+        var project = await feed.NodeProject;
+        await feed.RunAsync($"dotnet build {project}");
+        await using var watch = feed.Start(
+            $"cd {project} && exec dotnet watch --non-interactive --no-launch-profile -- {NodeArguments()}"
+        );
+        try
+        {
+            await watch.PrintsAsync("Build succeeded");
+            using var http = new HttpClient { BaseAddress = await UrlOfAsync(watch) };
+            (await http.PutAsync("/hello/world", null)).EnsureSuccessStatusCode();
+
+            // Changes are reported in order, so those of the node would appear no later than this one.
+            File.AppendAllText(feed.File($"{project}/Data/Order.cs"), "// changed");
+            await watch.PrintsAsync("Data/Order.cs");
+
+            Assert.DoesNotContain("./data/", watch.Output);
+        }
+        finally
+        {
+            // The application is a child process, which would survive the disposal.
+            using var process = Process.GetProcessById(watch.Id);
+            process.Kill(entireProcessTree: true);
+        }
+    }
+
+    [Fact]
+    public async Task Server_on_a_directory_in_use_says_that_it_waits_and_can_be_stopped()
+    {
+        await using var server = feed.Start(
+            $"exec tools/tkv server --data playground-data/store-1 --port-offset {Ports.FreeOffset()}"
+        );
+
+        await server.PrintsAsync($"waiting: data directory {feed.File("playground-data/store-1")} is in use by process");
+
+        Assert.Equal(0, await server.TerminateAsync());
+    }
+
+    [Fact]
     public async Task Installed_tool_is_called_tkv_in_its_help() =>
         Assert.Contains("Example: tkv playground", await feed.RunAsync("tools/tkv --help"));
 
@@ -268,6 +361,13 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             await feed.RunAsync($"{tkv} raw put hello world {endpoint} && {tkv} raw get hello {endpoint}")
         );
         Assert.Contains("includedFrameworks", File.ReadAllText(feed.File($"{name}/tkv.runtimeconfig.json")));
+    }
+
+    private static string NodeArguments()
+    {
+        var offset = Ports.FreeOffset();
+        return $"--urls http://127.0.0.1:0 --Tikv:DataDirectory=data --Tikv:Port={2551 + offset} "
+            + $"--Tikv:ClientPortOffset={offset}";
     }
 
     private static async Task<Uri> UrlOfAsync(TestProcess web)
@@ -290,6 +390,9 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         public string Packages => File("packages");
 
         public string Endpoint => $"127.0.0.1:{2379 + _portOffset}";
+
+        /// <summary>The name of a web project that embeds a node. The first use creates it.</summary>
+        public Task<string> NodeProject => field ??= CreateNodeProjectAsync("shop");
 
         public string File(string name) => _directory.File(name);
 
@@ -368,6 +471,30 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         }
 
         public TestProcess Start(string command) => new(Bash(command), directory: _directory.Path);
+
+        private async Task<string> CreateNodeProjectAsync(string name)
+        {
+            await RunAsync(
+                $"dotnet new web -o {name} --no-restore && cd {name} && mkdir Data "
+                    + "&& dotnet add package TiKvActors.Hosting --prerelease"
+            );
+            System.IO.File.WriteAllText(File($"{name}/Data/Order.cs"), "record Order;");
+            System.IO.File.WriteAllText(
+                File($"{name}/Program.cs"),
+                """
+                using TiKvActors.Client;
+                using TiKvActors.Hosting;
+
+                var builder = WebApplication.CreateBuilder(args);
+                builder.Services.AddTikvNode(builder.Configuration.GetSection("Tikv"));
+                var app = builder.Build();
+                app.MapPut("/{k}/{v}", (string k, string v, ITikvClient tikv) => tikv.Raw.PutAsync(k, v));
+                app.MapGet("/{k}", (string k, ITikvClient tikv) => tikv.Raw.GetStringAsync(k));
+                app.Run();
+                """
+            );
+            return name;
+        }
 
         // A build server that outlives the command would keep its output open.
         private static string[] Bash(string command) =>

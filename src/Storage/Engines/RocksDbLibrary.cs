@@ -6,7 +6,8 @@ namespace TiKvActors.Storage.Engines;
 
 /// <summary>
 /// Loads RocksDB's native library. RocksDbSharp looks for it in the working directory first, where another user may
-/// have left a file, and has no setting against that.
+/// have left a file, and has no setting against that. It doesn't look where .NET extracts the libraries of a
+/// single-file application.
 /// </summary>
 internal static class RocksDbLibrary
 {
@@ -15,6 +16,9 @@ internal static class RocksDbLibrary
     /// </summary>
     public static void LoadAtProgramStart()
     {
+        // Without a library for this platform, the program may still run: only a store needs one.
+        if (FindOwnDirectory() is not { } own)
+            return;
         string working;
         try
         {
@@ -28,7 +32,7 @@ internal static class RocksDbLibrary
             return;
         }
 
-        Directory.SetCurrentDirectory(AppContext.BaseDirectory);
+        Directory.SetCurrentDirectory(own);
         LoadNow();
         Directory.SetCurrentDirectory(working);
     }
@@ -68,6 +72,12 @@ internal static class RocksDbLibrary
             }
         }
     }
+
+    private static string? FindOwnDirectory() =>
+        $"{AppContext.GetData("NATIVE_DLL_SEARCH_DIRECTORIES")}"
+            .Split(Path.PathSeparator)
+            .Append(AppContext.BaseDirectory)
+            .FirstOrDefault(folder => Directory.Exists(folder) && FindLibrary(folder) is not null);
 
     private static string? FindLibrary(string folder)
     {

@@ -24,6 +24,7 @@ namespace TiKvActors.Storage.Stores;
 /// stale      only in a directory that must not be used again: the reason, as text
 /// staging/   SST files of snapshots and imports (Staging)
 /// </code>
+/// TiKvActors.Hosting.targets lists the files, to hide them from <c>dotnet watch</c>.
 /// </summary>
 internal sealed class StoreDirectory : IDisposable
 {
