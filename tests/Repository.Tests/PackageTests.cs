@@ -336,7 +336,9 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             $"exec tools/tkv server --data playground-data/store-1 --port-offset {Ports.FreeOffset()}"
         );
 
-        await server.PrintsAsync($"waiting: data directory {feed.File("playground-data/store-1")} is in use by process");
+        await server.PrintsAsync(
+            $"waiting: data directory {feed.File("playground-data/store-1")} is in use by process"
+        );
 
         Assert.Equal(0, await server.TerminateAsync());
     }
@@ -344,6 +346,25 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     [Fact]
     public async Task Installed_tool_is_called_tkv_in_its_help() =>
         Assert.Contains("Example: tkv playground", await feed.RunAsync("tools/tkv --help"));
+
+    [Fact]
+    public async Task Installed_tool_runs_where_only_a_newer_dotnet_is_installed()
+    {
+        // This installation has the current runtime under a higher version.
+        var version = await feed.RunAsync(
+            $$"""
+            current=$(realpath '{{RuntimeEnvironment.GetRuntimeDirectory()}}') root=${current%/shared/*}
+            for framework in shared/Microsoft.{NETCore,AspNetCore}.App; do
+              mkdir -p newer/$framework && cp -r "$root/$framework/${current##*/}" newer/$framework/99.0.0
+            done
+            sed -i "s/${current##*/}/99.0.0/" newer/shared/*/*/*.runtimeconfig.json
+            cp -r "$root/host" newer
+            env -i DOTNET_ROOT="$PWD/newer" tools/tkv --version
+            """
+        );
+
+        Assert.StartsWith(Feed.Version, version);
+    }
 
     [Fact]
     public async Task Program_in_the_archive_stores_a_key_with_its_own_copy_of_dotnet()
@@ -458,6 +479,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
                     """
                     <PropertyGroup>
                       <TargetFramework>net10.0</TargetFramework><ImplicitUsings>enable</ImplicitUsings><Nullable>enable</Nullable>
+                      <RollForward>Major</RollForward>
                     </PropertyGroup></Project>
                     """
                 )
