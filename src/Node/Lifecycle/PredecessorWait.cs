@@ -34,25 +34,27 @@ internal sealed class PredecessorWait(Action<string> report, CancellationToken c
         if (directory.Length == 0 || !StoreEngines.Exist(directory))
             return;
         var ports = PortsOf(node).Concat(OtherPorts).ToList();
-        if (FindBlocker() is not { } blocker)
+        if (FindBlocker(directory, ports) is not { } blocker)
             return;
 
         IsWaiting = true;
         report($"{blocker}. A previous process has {Timeout.TotalSeconds:0} s to stop");
         var waiting = Stopwatch.StartNew();
-        while (waiting.Elapsed < Timeout && FindBlocker() is not null)
+        while (waiting.Elapsed < Timeout && FindBlocker(directory, ports) is not null)
             await Task.Delay(_pollInterval, cancellationToken).ConfigureAwait(false);
         IsWaiting = false;
-        if (StoreDirectory.CheckUnlocked(directory) is { } inUse)
+        if (!StoreDirectory.IsLockedByThisProcess(directory) && StoreDirectory.CheckUnlocked(directory) is { } inUse)
             throw new StorageException($"{inUse}: {StoreDirectory.InUseRemedy}");
+    }
 
+    private static string? FindBlocker(string directory, List<(string Host, int Port)> ports)
+    {
+        // Another node of this process, such as that of a parallel test, is no predecessor.
+        if (StoreDirectory.IsLockedByThisProcess(directory))
+            return null;
         // A stopping node closes some of its ports only after its directory.
-        string? FindBlocker() =>
-            StoreDirectory.CheckUnlocked(directory)
-            ?? ports
-                .Where(p => IsInUse(p.Host, p.Port))
-                .Select(p => $"port {p.Port} on {p.Host} is in use")
-                .FirstOrDefault();
+        var inUse = ports.Where(p => IsInUse(p.Host, p.Port)).Select(p => $"port {p.Port} on {p.Host} is in use");
+        return StoreDirectory.CheckUnlocked(directory) ?? inUse.FirstOrDefault();
     }
 
     private static IEnumerable<(string Host, int Port)> PortsOf(NodeConfig node)

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Globalization;
 using System.Text;
 using Google.Protobuf;
@@ -33,12 +34,16 @@ internal sealed class StoreDirectory : IDisposable
     private const string IdentityName = "identity";
     private const string MetaName = "meta";
 
+    /// <summary>The locks of this process. A pid file can't tell, because processes in containers share ids.</summary>
+    private static readonly ConcurrentDictionary<string, FileStream> _ownLocks = new();
+
     private readonly FileStream _lock;
 
     private StoreDirectory(string path, FileStream held)
     {
         Root = path;
         _lock = held;
+        _ownLocks[path] = held;
     }
 
     public string Root { get; }
@@ -57,6 +62,8 @@ internal sealed class StoreDirectory : IDisposable
 
     /// <summary>Returns whether the directory has an identity file. Needs no lock.</summary>
     public static bool HasIdentity(string root) => File.Exists(Path.Combine(root, IdentityName));
+
+    public static bool IsLockedByThisProcess(string root) => _ownLocks.ContainsKey(Path.GetFullPath(root));
 
     /// <summary>Checks that no process has locked the directory. Writes nothing.</summary>
     /// <returns>A message that names the process; null if there is none.</returns>
@@ -191,7 +198,11 @@ internal sealed class StoreDirectory : IDisposable
             throw new StaleDirectoryException(File.ReadAllText(StaleFile).TrimEnd());
     }
 
-    public void Dispose() => _lock.Dispose();
+    public void Dispose()
+    {
+        _ownLocks.TryRemove(KeyValuePair.Create(Root, _lock));
+        _lock.Dispose();
+    }
 
     /// <summary>The codes are EWOULDBLOCK on Linux and on macOS, and Windows's sharing violation.</summary>
     private static bool IsLockedByAnother(IOException e)

@@ -5,7 +5,6 @@ using Akka.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using TiKvActors.Node.Lifecycle;
 using TiKvActors.Storage;
-using TiKvActors.Storage.Engines;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Hosting.Tests.Applications;
@@ -15,13 +14,13 @@ public sealed class PredecessorWaitTests : IDisposable
     private readonly TestApplication _application = new();
     private readonly TikvNodeOptions _options = new();
     private readonly List<string> _reports = [];
-    private readonly StoreDirectory _predecessor;
+    private readonly FileStream _predecessor;
 
     public PredecessorWaitTests()
     {
         _application.Place(_options);
-        StoreEngines.Open(_options.DataDirectory!, new StoreEnginesOptions()).Dispose();
-        _predecessor = StoreDirectory.Lock(_options.DataDirectory!);
+        StoreEngines.Open(_options.DataDirectory!).Dispose();
+        _predecessor = File.OpenWrite(Path.Combine(_options.DataDirectory!, "LOCK"));
     }
 
     public void Dispose()
@@ -61,6 +60,17 @@ public sealed class PredecessorWaitTests : IDisposable
     }
 
     [Fact]
+    public async Task Node_does_not_wait_for_another_node_of_its_process()
+    {
+        _predecessor.Dispose();
+        using var other = StoreDirectory.Lock(_options.DataDirectory!);
+
+        await new PredecessorWait(_reports.Add, default).WaitAsync(await ConfigAsync());
+
+        Assert.Empty(_reports);
+    }
+
+    [Fact]
     public async Task Directory_that_stays_in_use_is_reported_once_and_then_refused()
     {
         var wait = new PredecessorWait(_reports.Add, default) { Timeout = TimeSpan.FromMilliseconds(300) };
@@ -68,7 +78,7 @@ public sealed class PredecessorWaitTests : IDisposable
 
         var error = await Assert.ThrowsAsync<StorageException>(() => wait.WaitAsync(config));
 
-        Assert.Contains("is in use by this process", Assert.Single(_reports));
+        Assert.Contains($"{_options.DataDirectory} is in use", Assert.Single(_reports));
         Assert.EndsWith("choose another directory", error.Message);
     }
 
