@@ -37,7 +37,6 @@ public sealed class ReadmeTests(SharedCluster shared)
         var tikv = Get<ITikvClient>();
         await app.Entity("cart").PersistAsync(new Tagged("pears", ["order"]));
 
-        // begin
         // Persistent actors need no change, and a query by tag never skips an event.
         var orders = system.ReadJournalFor<TikvReadJournal>(TikvReadJournal.Identifier).CurrentEventsByTag("order");
 
@@ -49,7 +48,6 @@ public sealed class ReadmeTests(SharedCluster shared)
 
         // HybridCache and ASP.NET Core's sessions use this IDistributedCache, too.
         await cache.SetStringAsync("price:pear", "40", options: new() { SlidingExpiration = TimeSpan.FromMinutes(5) });
-        // end
 
         Assert.Equal(["pears"], await app.EventsAsync(orders));
         Assert.Equal("sent", await tikv.Transactions.RunAsync(transaction => transaction.GetStringAsync("invoice:7")));
