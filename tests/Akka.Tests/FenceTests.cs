@@ -1,6 +1,7 @@
 using Akka.Hosting;
 using TiKvActors.Client;
 using TiKvActors.Persistence;
+using TiKvActors.Persistence.Rows;
 
 namespace TiKvActors.Akka.Tests;
 
@@ -71,6 +72,86 @@ public sealed class FenceTests(SharedCluster shared)
         Assert.Equal(["live"], await app.Entity("a").RecoveredAsync());
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Incarnation_saves_until_one_that_loaded_later_has_saved(bool hasEvents)
+    {
+        var options = shared.NewJournal();
+        await using var one = await Application.StartAsync(akka => akka.WithTikvPersistence(options));
+        await using var other = await Application.StartAsync(akka => akka.WithTikvPersistence(options));
+        int[][] orders =
+        [
+            [0, 1, 2],
+            [0, 2, 1],
+            [1, 0, 2],
+            [1, 2, 0],
+            [2, 0, 1],
+            [2, 1, 0],
+        ];
+        foreach (var order in orders)
+        {
+            var id = string.Concat(order);
+            if (hasEvents)
+                await one.Entity(id).PersistAsync("event");
+            Entity[] loaded = [await LoadAsync(one, id), await LoadAsync(other, id), await LoadAsync(one, id)];
+            var latest = 0;
+            foreach (var next in order.Concat(order))
+            {
+                var saving = loaded[next].SaveSnapshotAsync($"of {next}");
+                await (next >= latest ? saving : Assert.ThrowsAsync<WriterFencedException>(() => saving));
+                latest = Math.Max(latest, next);
+                // This incarnation only loads, which fences nobody.
+                Assert.Equal([$"of {latest}"], await other.Entity(id).RecoveredAsync());
+            }
+        }
+    }
+
+    [Fact]
+    public async Task Successor_that_has_missed_a_change_deletes_only_after_it_has_saved()
+    {
+        await using var app = await shared.StartAsync();
+        var predecessor = app.Entity("a");
+        await predecessor.PersistAsync("event");
+        await predecessor.SaveSnapshotAsync("first");
+        var successor = await LoadAsync(app, "a");
+        await predecessor.DeleteAsync(1);
+
+        await Assert.ThrowsAsync<WriterFencedException>(successor.DeleteSnapshotsAsync);
+        await Assert.ThrowsAsync<WriterFencedException>(() => successor.DeleteAsync(1));
+        await successor.SaveSnapshotAsync("second");
+        await Assert.ThrowsAsync<WriterFencedException>(predecessor.DeleteSnapshotsAsync);
+        await successor.DeleteSnapshotsAsync();
+    }
+
+    [Fact]
+    public async Task Successor_whose_replay_may_have_missed_deleted_events_does_not_replace_their_snapshot()
+    {
+        await using var app = await shared.StartAsync();
+        var predecessor = app.Entity("a");
+        await predecessor.PersistAsync("event");
+        var successor = await LoadAsync(app, "a");
+        await predecessor.SaveSnapshotAsync("complete");
+        await predecessor.DeleteAsync(1);
+        await predecessor.SaveSnapshotAsync("still complete");
+        await Assert.ThrowsAsync<WriterFencedException>(() => successor.SaveSnapshotAsync("incomplete"));
+    }
+
+    [Theory]
+    [InlineData(30, 15, true)]
+    [InlineData(30, 25, false)]
+    // The head has no load timestamp.
+    [InlineData(15, 0, true)]
+    [InlineData(30, 0, false)]
+    // The head was reverted.
+    [InlineData(5, 1, false)]
+    public void Fence_supersedes_only_a_missed_change_of_an_earlier_loader(ulong changed, ulong loaded, bool expected)
+    {
+        var fence = new SnapshotFence();
+        fence.NoteLoad(new SnapshotHead { ChangedAt = 10 }, loadedAt: 20);
+        Assert.Equal(expected, fence.Supersedes(new SnapshotHead { ChangedAt = changed, LoadedAt = loaded }));
+    }
+
     [Fact]
     public async Task Incarnation_is_fenced_off_after_its_journal_was_reverted()
     {
@@ -96,13 +177,15 @@ public sealed class FenceTests(SharedCluster shared)
             akka.AddSetup(new TikvClientSetup(_ => client))
                 .WithTikvPersistence(shared.NewJournal() with { ConnectionString = null })
         );
-        var entity = app.Entity("a");
-        await entity.SaveSnapshotAsync("first");
+        var predecessor = await LoadAsync(app, "a");
+        var entity = await LoadAsync(app, "a");
+        await predecessor.SaveSnapshotAsync("first");
         client.OnCall = result => result is Task<bool> write ? LoseAnswerAsync(write) : result;
         await Assert.ThrowsAsync<UndeterminedException>(() => entity.SaveSnapshotAsync("second"));
         Assert.Equal(["second"], await app.Entity("a").RecoveredAsync());
 
         client.OnCall = result => result;
+        await Assert.ThrowsAsync<WriterFencedException>(() => predecessor.SaveSnapshotAsync("stale"));
         await entity.SaveSnapshotAsync("third");
 
         static async Task LoseAnswerAsync(Task write)
@@ -110,5 +193,12 @@ public sealed class FenceTests(SharedCluster shared)
             await write;
             throw new UndeterminedException("the answer was lost");
         }
+    }
+
+    private static async Task<Entity> LoadAsync(Application app, string id)
+    {
+        var entity = app.Entity(id);
+        await entity.RecoveredAsync();
+        return entity;
     }
 }

@@ -111,6 +111,26 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     }
 
     [Fact]
+    public async Task Snapshot_only_entity_saves_after_a_shard_hand_over()
+    {
+        var akka = typeof(Akka.Cluster.Sharding.ClusterSharding).Assembly.GetName().Version!.ToString(3);
+        await feed.RunAsync(
+            "dotnet new console -o shards && cd shards && dotnet add package TiKvActors.Akka --prerelease "
+                + $"&& dotnet add package Akka.Cluster.Sharding --version {akka}"
+        );
+        File.Copy(
+            Path.Combine(Checkout.Root, "tests/Repository.Tests/Examples/HandOverProgram.cs"),
+            feed.File("shards/HandOverProgram.cs")
+        );
+        File.WriteAllText(
+            feed.File("shards/Program.cs"),
+            $"Console.WriteLine(await {typeof(Examples.HandOverProgram).FullName}.RunAsync(args[0]));"
+        );
+        var output = await feed.RunAsync($"dotnet run --project shards {feed.Endpoint}");
+        Assert.Contains(Examples.HandOverProgram.Expected, output);
+    }
+
+    [Fact]
     public async Task Actor_client_needs_neither_RocksDB_nor_a_cluster()
     {
         await feed.RunAsync(

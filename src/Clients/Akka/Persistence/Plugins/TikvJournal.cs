@@ -101,15 +101,14 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
         var sender = ObservedEntityState.Of(Sender, persistenceId);
         // Only this read is serialized with writes, so that a long deletion delays no write.
         var highest = await CheckFenceAsync(persistenceId, sender, cancellationToken).ConfigureAwait(false);
+        var last = Math.Min(highest, toSequenceNr);
         // Otherwise one incarnation could delete the events and another the snapshot, each relying on what the other
         // deletes.
         if (sender?.SnapshotStore is { } snapshots)
             await snapshots
-                .ClaimAsync(persistenceId, sender.Snapshots, highest, cancellationToken)
+                .ClaimAsync(persistenceId, sender.Snapshots, highest, last, cancellationToken)
                 .ConfigureAwait(false);
-        await Store
-            .Events.DeleteAsync(persistenceId, Math.Min(highest, toSequenceNr), cancellationToken)
-            .ConfigureAwait(false);
+        await Store.Events.DeleteAsync(persistenceId, last, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>

@@ -30,6 +30,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
         ChangeAsync(
             id,
             fence,
+            isSave: true,
             async transaction =>
             {
                 var (sequenceNr, timestamp, payload) = snapshot;
@@ -61,13 +62,13 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
     )
     {
         using var view = await transactions.SnapshotAsync(cancellationToken).ConfigureAwait(false);
-        fence?.NoteLoad(await ReadHeadAsync(view, id, cancellationToken).ConfigureAwait(false));
+        fence?.NoteLoad(await ReadHeadAsync(view, id, cancellationToken).ConfigureAwait(false), view.Timestamp);
         var (sequenceNr, row) = await Find(view, id, range, cancellationToken)
             .FirstOrDefaultAsync(cancellationToken)
             .ConfigureAwait(false);
         if (row is null)
             return null;
-        fence?.NoteSequenceNr(sequenceNr);
+        fence?.NoteLoadedSnapshot(sequenceNr);
         using var data = new MemoryStream();
         for (var i = 0; i < row.Chunks; i++)
         {
@@ -91,15 +92,16 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
         ChangeAsync(
             id,
             fence,
+            isSave: false,
             transaction => DeleteAsync(transaction, id, range, cancellationToken),
             cancellationToken
         );
 
-    /// <summary>Counts as a change of the snapshots, but leaves them as they are.</summary>
+    /// <summary>Records a deletion of events as a change of the snapshots, but leaves them as they are.</summary>
     /// <exception cref="WriterFencedException">The incarnation is stale.</exception>
-    public Task ClaimAsync(string id, SnapshotFence fence, CancellationToken cancellationToken) =>
+    public Task ClaimAsync(string id, SnapshotFence fence, long deletesEventsTo, CancellationToken cancellationToken) =>
         transactions.RunAsync(
-            transaction => PassFenceAsync(transaction, id, fence, cancellationToken),
+            transaction => PassFenceAsync(transaction, id, fence, isSave: false, deletesEventsTo, cancellationToken),
             PluginTxnOptions.Options,
             cancellationToken
         );
@@ -109,6 +111,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
     private Task ChangeAsync(
         string id,
         SnapshotFence? fence,
+        bool isSave,
         Func<ITransaction, Task> change,
         CancellationToken cancellationToken
     ) =>
@@ -117,7 +120,8 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
             {
                 await change(transaction).ConfigureAwait(false);
                 if (fence is not null && transaction.PrimaryKey is not null)
-                    await PassFenceAsync(transaction, id, fence, cancellationToken).ConfigureAwait(false);
+                    await PassFenceAsync(transaction, id, fence, isSave, deletesEventsTo: 0, cancellationToken)
+                        .ConfigureAwait(false);
             },
             PluginTxnOptions.Options,
             cancellationToken
@@ -127,12 +131,16 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
         ITransaction transaction,
         string id,
         SnapshotFence fence,
+        bool isSave,
+        long deletesEventsTo,
         CancellationToken cancellationToken
     )
     {
-        if (!fence.Admits(await ReadHeadAsync(transaction, id, cancellationToken).ConfigureAwait(false)))
+        var last = await ReadHeadAsync(transaction, id, cancellationToken).ConfigureAwait(false);
+        var isAdmitted = fence.Admits(last) || (isSave && fence.Supersedes(last));
+        if (!isAdmitted)
             throw WriterFencedException.BySnapshots(id);
-        var head = fence.NextHead(transaction.StartTimestamp);
+        var head = fence.NextHead(transaction.StartTimestamp, Math.Max(last.EventsDeletedTo, deletesEventsTo));
         await transaction.PutAsync(keys.SnapshotHead(id), head.ToByteArray(), cancellationToken).ConfigureAwait(false);
     }
 
