@@ -14,7 +14,7 @@ internal static partial class RemotingLogFilter
 {
     /// <summary>The log filter that every node's actor system uses.</summary>
     public static LogFilterSetup WithoutLostConnections { get; } =
-        new LogFilterBuilder().ExcludeMessageRegex(LostConnection()).Build();
+        new LogFilterBuilder().ExcludeMessageRegex(LostConnection()).ExcludeMessageRegex(StartOrStop()).Build();
 
     // Don't filter failed TLS handshakes.
     [GeneratedRegex(
@@ -23,4 +23,12 @@ internal static partial class RemotingLogFilter
         RegexOptions.Singleline
     )]
     private static partial Regex LostConnection();
+
+    // The caller that starts the node gets a failure to bind as an exception, too. At a shutdown, system actors outlive
+    // remoting, and may still send.
+    [GeneratedRegex(
+        "; shutting down DotNetty transport|Remoting system has been terminated abruptly|"
+            + "send remote message but Remoting is not running"
+    )]
+    private static partial Regex StartOrStop();
 }

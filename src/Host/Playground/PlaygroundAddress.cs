@@ -1,6 +1,9 @@
 using System.Globalization;
+using System.Net;
+using System.Net.Sockets;
 using Akka.Configuration;
 using TiKvActors.Host.Management;
+using TiKvActors.Host.Terminal;
 using TiKvActors.Node.Grpc;
 
 namespace TiKvActors.Host.Playground;
@@ -21,6 +24,37 @@ internal static class PlaygroundAddress
     {
         var grpc = ClientPortSettings.From(_host).Shifted(portOffset + store - 1);
         return [PortOf(store, portOffset), grpc.PdPort, grpc.StorePort, grpc.StatusPort];
+    }
+
+    /// <summary>Returns an error if another program listens on one of the store's loopback ports; else null.</summary>
+    public static CommandException? CheckPorts(int store, PlaygroundOptions options)
+    {
+        List<int> ports = [PortOf(store, options.PortOffset)];
+        if (GrpcOf(store, options) is { Enabled: true, Common.Host: Host } grpc)
+        {
+            ports.AddRange(grpc.StorePort, grpc.StatusPort);
+            if (store <= options.Pds)
+                ports.Add(grpc.PdPort);
+        }
+
+        if (ManagementOf(store, options) is { Enabled: true, Host: Host } management)
+            ports.Add(management.Port);
+        foreach (var port in ports)
+        {
+            try
+            {
+                using var probe = new TcpListener(IPAddress.Loopback, port);
+                probe.Start();
+            }
+            catch (Exception e) when (e is SocketException or ArgumentOutOfRangeException)
+            {
+                // The node reports other errors when it starts.
+                if (PortInUseMessage.Describe(e, Host, port) is { } problem)
+                    return new CommandException(ExitCode.Failed, problem);
+            }
+        }
+
+        return null;
     }
 
     /// <summary>Returns the port by which others reach the store.</summary>

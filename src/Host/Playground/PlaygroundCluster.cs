@@ -142,6 +142,8 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
             .Select(n => n.Number)
             .Where(n => !StoreEngines.Exist(PlaygroundNode.DirectoryOf(Root, n)))
             .ToHashSet();
+        // Nodes that start in vain would log that they miss the others.
+        ThrowIfTooManyAreDown(FailedNodes(_nodes.Select(n => PlaygroundAddress.CheckPorts(n.Number, _options))), empty);
         var starting = _nodes.Select(TryStartAsync).ToList();
         var starts = await WaitAsync(Task.WhenAll(starting), () =>
             Task.FromResult(
@@ -153,14 +155,26 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
                 )
             )
         );
-        var down = _nodes
-            .Zip(starts, (node, failure) => (node.Number, Failure: failure))
-            .Where(s => s.Failure is not null)
-            .ToList();
+        var down = FailedNodes(starts);
         if (down.Count == 0)
             return;
+        ThrowIfTooManyAreDown(down, empty);
+        foreach (var (number, failure) in down)
+            _output.Alert($"node {number} is down: {ExitCodeMapper.Describe(failure).Message}");
+        var retries = string.Join(", ", down.Select(s => $"'start {s.Number}'"));
+        _output.Message($"the other stores are running; enter {retries} to try again");
+    }
+
+    /// <param name="failures">The failure of each node, or null.</param>
+    private List<(int Number, Exception Failure)> FailedNodes(IEnumerable<Exception?> failures) =>
+        [.. _nodes.Zip(failures).Where(s => s.Second is not null).Select(s => (s.First.Number, s.Second!))];
+
+    /// <param name="empty">The numbers of the stores that have no data yet.</param>
+    private void ThrowIfTooManyAreDown(List<(int Number, Exception Failure)> down, HashSet<int> empty)
+    {
         var blocker = true switch
         {
+            _ when down.Count == _nodes.Count => "no store can start",
             _ when down.Count * 2 >= _nodes.Count =>
                 $"only {_nodes.Count - down.Count} of {_nodes.Count} stores can start, which is not a majority",
             _ when 2 * down.Count(s => s.Number <= _options.Pds) >= _options.Pds =>
@@ -169,17 +183,10 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
                 "a new cluster needs all of its stores to start",
             _ => null,
         };
-        var reasons = down.Select(s => (s.Number, ExitCodeMapper.Describe(s.Failure!).Message)).ToList();
-        if (blocker is not null)
-        {
-            var error = string.Join('\n', reasons.Select(r => $"node {r.Number} cannot start: {r.Message}"));
-            throw new CommandException(ExitCodeMapper.Describe(down[0].Failure!).ExitCode, $"{error}\n{blocker}");
-        }
-
-        foreach (var (number, reason) in reasons)
-            _output.Alert($"node {number} is down: {reason}");
-        var retries = string.Join(", ", down.Select(s => $"'start {s.Number}'"));
-        _output.Message($"the other stores are running; enter {retries} to try again");
+        if (blocker is null)
+            return;
+        var reasons = down.Select(s => $"node {s.Number} cannot start: {ExitCodeMapper.Describe(s.Failure).Message}\n");
+        throw new CommandException(ExitCodeMapper.Describe(down[0].Failure).ExitCode, string.Concat(reasons) + blocker);
     }
 
     private static async Task<Exception?> TryStartAsync(IPlaygroundNode node)

@@ -75,12 +75,12 @@ public class PlaygroundProcessesTests
     [Fact]
     public async Task Playground_reports_why_a_store_cannot_start_and_exits()
     {
-        var offset = Ports.FreeOffset();
-        using var occupant = new System.Net.Sockets.TcpListener(System.Net.IPAddress.Loopback, 2553 + offset);
-        occupant.Start();
-        await using var playground = PlaygroundProcess.Launch("--ephemeral --processes", offset);
+        using var data = new TemporaryDirectory();
+        File.WriteAllText(data.File("store-3"), "not a directory");
+        await using var playground = PlaygroundProcess.Launch($"--data \"{data.Path}\" --processes");
         Assert.Equal(1, await playground.ExitAsync());
-        Assert.Contains($"port {2553 + offset} on 127.0.0.1 is in use", playground.Output, StringComparison.Ordinal);
+        Assert.Matches("node 3 cannot start: .*store-3", playground.Output);
+        Assert.DoesNotContain("Remoting", playground.Output, StringComparison.Ordinal);
     }
 
     private static Task<PlaygroundProcess> StartAsync(string arguments) =>

@@ -81,16 +81,21 @@ public class PlaygroundTests
 
     [Theory]
     [Trait("Tier", "Full")]
-    [InlineData(2552)]
-    [InlineData(8560)]
-    public async Task A_port_in_use_is_named(int port)
+    [InlineData(2552, "--ephemeral")]
+    [InlineData(8559, "--ephemeral")]
+    [InlineData(2380, "--ephemeral --processes")]
+    [InlineData(20161, "--ephemeral --processes")]
+    public async Task Port_in_use_is_named_and_nothing_else_is_printed(int port, string arguments)
     {
         var offset = Ports.FreeOffset();
         using var occupant = new TcpListener(IPAddress.Loopback, port + offset);
         occupant.Start();
-        await using var playground = PlaygroundProcess.Launch("--ephemeral", offset);
+        await using var playground = PlaygroundProcess.Launch(arguments, offset);
         Assert.Equal(1, await playground.ExitAsync());
-        Assert.Contains($"port {port + offset} on 127.0.0.1 is in use", playground.Output, StringComparison.Ordinal);
+        Assert.Matches(
+            $@"^tkv: node 2 cannot start: port {port + offset} on 127.0.0.1 is in use.*\na new cluster needs.*\s*$",
+            playground.Output
+        );
     }
 
     [Fact]

@@ -224,6 +224,7 @@ public class ServerTests(ITestOutputHelper print)
         ]);
         Assert.Equal((1, ""), (exitCode, output));
         Assert.Contains($"port {port} on 127.0.0.1 is in use", error, StringComparison.Ordinal);
+        Assert.DoesNotContain("[ERROR]", error, StringComparison.Ordinal);
 
         await using var tikv = await TikvClient.ConnectAsync(cluster.PdOf(0));
         var admin = tikv.Admin;
