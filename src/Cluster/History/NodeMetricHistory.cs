@@ -87,6 +87,7 @@ internal sealed class NodeMetricHistory
         sum.CpuMicros += next.CpuMicros;
         sum.ReadP99Micros = Math.Max(sum.ReadP99Micros, next.ReadP99Micros);
         sum.WriteP99Micros = Math.Max(sum.WriteP99Micros, next.WriteP99Micros);
+        sum.LockWaitMicros += next.LockWaitMicros;
         sum.CoprocessorRequests += next.CoprocessorRequests;
         sum.CoprocessorKeys += next.CoprocessorKeys;
         sum.CoprocessorP99Micros = Math.Max(sum.CoprocessorP99Micros, next.CoprocessorP99Micros);

@@ -29,6 +29,7 @@ internal sealed class RequestMonitor(
     private readonly RecentLatencies _writes = new();
     private readonly RecentLatencies _coprocessor = new();
     private ulong _coprocessorKeys;
+    private ulong _lockWaitMicros;
     private long _errors;
 
     internal string Node { get; } = node;
@@ -39,13 +40,15 @@ internal sealed class RequestMonitor(
 
     /// <summary>
     /// Sets the sample's reads, writes, errors and their 99th percentiles to those of the requests that were answered
-    /// since the previous call. The percentiles are at most 7% too high.
+    /// since the previous call. The percentiles are at most 7% too high. They leave out lock waits, whose length
+    /// depends on the application that holds the lock.
     /// </summary>
     public void TakeSample(NodeSample sample)
     {
         sample.Errors = (ulong)Interlocked.Exchange(ref _errors, 0);
         (sample.Reads, sample.ReadP99Micros) = _reads.Take();
         (sample.Writes, sample.WriteP99Micros) = _writes.Take();
+        sample.LockWaitMicros = Interlocked.Exchange(ref _lockWaitMicros, 0);
         (sample.CoprocessorRequests, sample.CoprocessorP99Micros) = _coprocessor.Take();
         sample.CoprocessorKeys = Interlocked.Exchange(ref _coprocessorKeys, 0);
     }
@@ -72,10 +75,13 @@ internal sealed class RequestMonitor(
         timeline.End();
         var result = RequestResultLabel.Of(response);
         var seconds = timeline.Seconds;
+        var lockWait = timeline.SecondsIn(RequestStage.LockWait);
+        if (lockWait > 0)
+            Interlocked.Add(ref _lockWaitMicros, ToMicros(lockWait));
         // A routed request counts on the node that routes it, but only its parts pass the stages of a region.
         if (request.Context?.Sender != RequestSender.LocalSubrequest)
         {
-            (kind.IsWrite ? _writes : _reads).Add(seconds);
+            (kind.IsWrite ? _writes : _reads).Add(seconds - lockWait);
             if (result.IsFailure)
                 Interlocked.Increment(ref _errors);
             Metrics.AddRequest(kind, result, seconds);

@@ -8,6 +8,9 @@ internal static class DerivedMetrics
     extension(NodeSample sample)
     {
         public double PerSecond(ulong count) => sample.Millis == 0 ? 0 : count * 1000.0 / sample.Millis;
+
+        /// <summary>The average number of requests that were waiting for a lock (Little's law).</summary>
+        public double LockWaiters => sample.PerSecond(sample.LockWaitMicros) / 1e6;
     }
 
     extension(NodeReport node)

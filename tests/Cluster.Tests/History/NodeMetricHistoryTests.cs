@@ -23,6 +23,7 @@ public sealed class NodeMetricHistoryTests
         expected.CpuMicros = 108;
         expected.ReadP99Micros = 36;
         expected.WriteP99Micros = 45;
+        expected.LockWaitMicros = 132;
         Assert.Equal([expected], _history.Read(60, 4));
     }
 
@@ -108,5 +109,6 @@ public sealed class NodeMetricHistoryTests
             Leaders = 8 * value,
             CpuMicros = 9 * value,
             MemoryBytes = 10 * value,
+            LockWaitMicros = 11 * value,
         };
 }

@@ -112,6 +112,21 @@ public sealed class RequestMonitorTests : IDisposable
     }
 
     [Fact]
+    public void Sample_has_lock_waits_apart_from_the_write_latency()
+    {
+        var watched = Begin(new PessimisticLockRequest());
+        _time.Pass(TimeSpan.FromMilliseconds(2));
+        watched.Timeline.Enter(RequestStage.LockWait);
+        _time.Pass(TimeSpan.FromMilliseconds(800));
+        _monitor.End(watched, new PessimisticLockResponse());
+
+        var sample = TakeSample();
+        Assert.InRange(sample.WriteP99Micros, 2000u, 2140u);
+        Assert.Equal(800_000ul, sample.LockWaitMicros);
+        Assert.Equal(new NodeSample(), TakeSample());
+    }
+
+    [Fact]
     public void Percentile_is_at_most_seven_percent_too_high_for_any_duration()
     {
         var latencies = new RecentLatencies();
