@@ -82,7 +82,7 @@ internal sealed class RequestMonitor(
         if (request.Context?.Sender != RequestSender.LocalSubrequest)
         {
             (kind.IsWrite ? _writes : _reads).Add(seconds - lockWait);
-            if (result.IsFailure)
+            if (result.IsFailure && !IsRedirect(response))
                 Interlocked.Increment(ref _errors);
             Metrics.AddRequest(kind, result, seconds);
         }
@@ -98,6 +98,10 @@ internal sealed class RequestMonitor(
         if (seconds > _slowSeconds)
             _slowLog.Add(Describe(watched, result));
     }
+
+    /// <summary>Whether the response only updates the client's region cache, as after every split or move.</summary>
+    private static bool IsRedirect(IMessage response) =>
+        response is IRegionResponse { RegionError: { EpochNotMatch: not null } or { NotLeader.Leader: not null } };
 
     private RequestTrace? StartTrace(RequestKind kind, Context? context, long arrivedAt)
     {

@@ -127,6 +127,16 @@ public sealed class RequestMonitorTests : IDisposable
     }
 
     [Fact]
+    public void Sample_counts_a_missing_leader_as_an_error_but_no_redirect()
+    {
+        Serve(new RawGetRequest(), new RawGetResponse { RegionError = RegionErrors.NotLeader(1, new() { Id = 2 }) }, 1);
+        Serve(new RawGetRequest(), new RawGetResponse { RegionError = new() { EpochNotMatch = new() } }, 1);
+        Assert.Equal(0ul, TakeSample().Errors);
+        Serve(new RawGetRequest(), new RawGetResponse { RegionError = RegionErrors.NotLeader(1, null) }, 1);
+        Assert.Equal(1ul, TakeSample().Errors);
+    }
+
+    [Fact]
     public void Percentile_is_at_most_seven_percent_too_high_for_any_duration()
     {
         var latencies = new RecentLatencies();
