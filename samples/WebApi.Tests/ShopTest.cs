@@ -29,7 +29,11 @@ public abstract class ShopTest : IClassFixture<ClusterFixture>, IDisposable
 
     protected HttpClient Http { get; }
 
-    public void Dispose() => _app.Dispose();
+    public void Dispose()
+    {
+        _app.Dispose();
+        GC.SuppressFinalize(this);
+    }
 
     /// <returns>The order's number.</returns>
     protected async Task<long> PlaceAsync(string reference, string item = "pears")
