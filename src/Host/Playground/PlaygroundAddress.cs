@@ -1,10 +1,9 @@
 using System.Globalization;
-using System.Net;
-using System.Net.Sockets;
 using Akka.Configuration;
 using TiKvActors.Host.Management;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Node.Grpc;
+using TiKvActors.Node.Web;
 
 namespace TiKvActors.Host.Playground;
 
@@ -39,22 +38,8 @@ internal static class PlaygroundAddress
 
         if (ManagementOf(store, options) is { Enabled: true, Host: Host } management)
             ports.Add(management.Port);
-        foreach (var port in ports)
-        {
-            try
-            {
-                using var probe = new TcpListener(IPAddress.Loopback, port);
-                probe.Start();
-            }
-            catch (Exception e) when (e is SocketException or ArgumentOutOfRangeException)
-            {
-                // The node reports other errors when it starts.
-                if (PortInUseMessage.Describe(e, Host, port) is { } problem)
-                    return new CommandException(ExitCode.Failed, problem);
-            }
-        }
-
-        return null;
+        var inUse = ports.Find(port => WebServer.IsPortInUse(Host, port));
+        return inUse == 0 ? null : new CommandException(ExitCode.Failed, PortInUseMessage.Of(Host, inUse));
     }
 
     /// <summary>Returns the port by which others reach the store.</summary>

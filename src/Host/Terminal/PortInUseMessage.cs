@@ -19,8 +19,11 @@ internal static class PortInUseMessage
         }
         for (Exception? cause = e; cause != null; cause = cause.InnerException)
             if (cause is SocketException { SocketErrorCode: SocketError.AddressAlreadyInUse })
-                return $"port {port.ToString(CultureInfo.InvariantCulture)} on {host} is in use: "
-                    + "stop the program that listens there, or choose other ports with --port-offset";
+                return Of(host, port);
         return null;
     }
+
+    public static string Of(string host, int port) =>
+        $"port {port.ToString(CultureInfo.InvariantCulture)} on {host} is in use: "
+        + "stop the program that listens there, or choose other ports with --port-offset";
 }

@@ -1,6 +1,4 @@
 using System.Diagnostics;
-using System.Net;
-using System.Net.Sockets;
 using TiKvActors.Node.Web;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Stores;
@@ -53,7 +51,9 @@ internal sealed class PredecessorWait(Action<string> report, CancellationToken c
         if (StoreDirectory.IsLockedByThisProcess(directory))
             return null;
         // A stopping node closes some of its ports only after its directory.
-        var inUse = ports.Where(p => IsInUse(p.Host, p.Port)).Select(p => $"port {p.Port} on {p.Host} is in use");
+        var inUse = ports
+            .Where(p => WebServer.IsPortInUse(p.Host, p.Port))
+            .Select(p => $"port {p.Port} on {p.Host} is in use");
         return StoreDirectory.CheckUnlocked(directory) ?? inUse.FirstOrDefault();
     }
 
@@ -71,21 +71,5 @@ internal sealed class PredecessorWait(Action<string> report, CancellationToken c
             yield break;
         yield return (host, node.Ports.StorePort);
         yield return (host, node.Ports.StatusPort);
-    }
-
-    private static bool IsInUse(string host, int port)
-    {
-        if (port is <= 0 or > IPEndPoint.MaxPort || WebServer.AddressOf(host) is not { } address)
-            return false;
-        try
-        {
-            using var socket = new Socket(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
-            socket.Bind(new IPEndPoint(address, port));
-            return false;
-        }
-        catch (SocketException e)
-        {
-            return e.SocketErrorCode == SocketError.AddressAlreadyInUse;
-        }
     }
 }

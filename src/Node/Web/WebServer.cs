@@ -144,12 +144,29 @@ internal static class WebServer
         IPAddress.TryParse(host, out var address)
         && (address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any));
 
+    /// <summary>Returns whether another socket has a port. Other errors appear when the port is opened.</summary>
+    public static bool IsPortInUse(string host, int port)
+    {
+        if (port is <= 0 or > IPEndPoint.MaxPort || AddressOf(host) is not { } address)
+            return false;
+        try
+        {
+            using var socket = new Socket(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+            socket.Bind(new IPEndPoint(address, port));
+            return false;
+        }
+        catch (SocketException e)
+        {
+            return IsInUse(e);
+        }
+    }
+
     private static bool IsInUse(Exception? e) =>
         e is SocketException { SocketErrorCode: SocketError.AddressAlreadyInUse }
         || (e is not null && IsInUse(e.InnerException));
 
     /// <returns>The first IPv4 address of a name, or else its first IPv6 address; null if none.</returns>
-    public static IPAddress? AddressOf(string host)
+    private static IPAddress? AddressOf(string host)
     {
         try
         {
