@@ -1,4 +1,6 @@
+using Akka.Actor;
 using Akka.Hosting;
+using Akka.Persistence;
 using TiKvActors.Client;
 using TiKvActors.Persistence;
 using TiKvActors.Persistence.Rows;
@@ -125,16 +127,23 @@ public sealed class FenceTests(SharedCluster shared)
     }
 
     [Fact]
-    public async Task Successor_whose_replay_may_have_missed_deleted_events_does_not_replace_their_snapshot()
+    public async Task Recovery_fails_if_its_events_are_replaced_by_a_snapshot_before_their_replay()
     {
         await using var app = await shared.StartAsync();
         var predecessor = app.Entity("a");
+        await predecessor.SaveSnapshotAsync("empty");
         await predecessor.PersistAsync("event");
-        var successor = await LoadAsync(app, "a");
-        await predecessor.SaveSnapshotAsync("complete");
-        await predecessor.DeleteAsync(1);
-        await predecessor.SaveSnapshotAsync("still complete");
-        await Assert.ThrowsAsync<WriterFencedException>(() => successor.SaveSnapshotAsync("incomplete"));
+        var recovery = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var compact = async () =>
+        {
+            await predecessor.SaveSnapshotAsync("complete");
+            await predecessor.DeleteAsync(1);
+        };
+
+        app.System.ActorOf(Props.Create(() => new PausedRecovery(compact, recovery)));
+
+        await Assert.ThrowsAsync<WriterFencedException>(() => recovery.Task.WaitAsync(Application.Timeout));
+        Assert.Equal(["complete"], await app.Entity("a").RecoveredAsync());
     }
 
     [Theory]
@@ -200,5 +209,25 @@ public sealed class FenceTests(SharedCluster shared)
         var entity = app.Entity(id);
         await entity.RecoveredAsync();
         return entity;
+    }
+
+    /// <summary>Waits for an action between the load of its snapshot and the replay.</summary>
+    private sealed class PausedRecovery : ReceivePersistentActor
+    {
+        private readonly TaskCompletionSource _recovery;
+
+        public PausedRecovery(Func<Task> meanwhile, TaskCompletionSource recovery)
+        {
+            _recovery = recovery;
+            JournalPluginId = "akka.persistence.journal.tikv";
+            SnapshotPluginId = "akka.persistence.snapshot-store.tikv";
+            Recover<SnapshotOffer>(_ => Task.Run(meanwhile).Wait());
+            Recover<RecoveryCompleted>(_ => recovery.SetResult());
+        }
+
+        public override string PersistenceId => "a";
+
+        protected override void OnRecoveryFailure(Exception reason, object? message = null) =>
+            _recovery.SetException(reason);
     }
 }

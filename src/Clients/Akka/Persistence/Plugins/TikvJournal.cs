@@ -16,6 +16,9 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
     private readonly Lazy<PluginTables> _store = PluginTables.Defer(Context.System, config);
     private readonly EntityCallQueues _queues = new();
 
+    /// <summary>The actor of the current replay. Akka starts a replay when its sender is no longer available.</summary>
+    private readonly AsyncLocal<ObservedEntityState?> _recovering = new();
+
     private PluginTables Store => _store.Value;
 
     public override async Task<PersistenceHealthCheckResult> CheckHealthAsync(
@@ -60,6 +63,7 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
         Action<IPersistentRepresentation> recoveryCallback
     )
     {
+        long replayed = 0;
         await foreach (
             var page in Store
                 .ReadEventsAsync(persistenceId, fromSequenceNr, toSequenceNr, default)
@@ -68,11 +72,32 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
         {
             foreach (var (sequenceNr, row) in page)
             {
-                if (max <= 0)
+                if (replayed >= max)
                     return;
-                max--;
+                replayed++;
                 recoveryCallback(Store.Codec.FromRow(persistenceId, sequenceNr, row));
             }
+        }
+
+        var hasGaps = fromSequenceNr + replayed <= toSequenceNr;
+        if (!hasGaps || _recovering.Value is not { SnapshotStore: { } snapshots } actor)
+            return;
+        // Another incarnation may have replaced the missing events by a snapshot, after this one had loaded its own.
+        if (await snapshots.HasMissedAsync(persistenceId, actor.Snapshots, fromSequenceNr).ConfigureAwait(false))
+            throw WriterFencedException.DuringRecovery(persistenceId);
+    }
+
+    protected override bool AroundReceive(Receive receive, object message)
+    {
+        if (message is ReplayMessages replay)
+            _recovering.Value = ObservedEntityState.Of(Sender, replay.PersistenceId);
+        try
+        {
+            return base.AroundReceive(receive, message);
+        }
+        finally
+        {
+            _recovering.Value = null;
         }
     }
 
@@ -101,14 +126,15 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
         var sender = ObservedEntityState.Of(Sender, persistenceId);
         // Only this read is serialized with writes, so that a long deletion delays no write.
         var highest = await CheckFenceAsync(persistenceId, sender, cancellationToken).ConfigureAwait(false);
-        var last = Math.Min(highest, toSequenceNr);
         // Otherwise one incarnation could delete the events and another the snapshot, each relying on what the other
         // deletes.
         if (sender?.SnapshotStore is { } snapshots)
             await snapshots
-                .ClaimAsync(persistenceId, sender.Snapshots, highest, last, cancellationToken)
+                .ClaimAsync(persistenceId, sender.Snapshots, highest, cancellationToken)
                 .ConfigureAwait(false);
-        await Store.Events.DeleteAsync(persistenceId, last, cancellationToken).ConfigureAwait(false);
+        await Store
+            .Events.DeleteAsync(persistenceId, Math.Min(highest, toSequenceNr), cancellationToken)
+            .ConfigureAwait(false);
     }
 
     /// <summary>

@@ -21,17 +21,18 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
     /// Passes the fence of the snapshots for an incarnation that has reached a sequence number. Thread-safe.
     /// </summary>
     /// <inheritdoc cref="SnapshotTable.ClaimAsync"/>
-    public Task ClaimAsync(
-        string id,
-        SnapshotFence fence,
-        long sequenceNr,
-        long deletesEventsTo,
-        CancellationToken cancellationToken
-    ) => _queues.RunAsync(id, () =>
+    public Task ClaimAsync(string id, SnapshotFence fence, long sequenceNr, CancellationToken cancellationToken) =>
+        _queues.RunAsync(id, () =>
         {
             fence.NoteSequenceNr(sequenceNr);
-            return Store.Snapshots.ClaimAsync(id, fence, deletesEventsTo, cancellationToken);
+            return Store.Snapshots.ClaimAsync(id, fence, cancellationToken);
         });
+
+    /// <inheritdoc cref="SnapshotTable.HasMissedAsync"/>
+    public Task<bool> HasMissedAsync(string id, SnapshotFence fence, long fromSequenceNr) =>
+        _queues.RunAsync(id, () =>
+            Store.RetryAsync(() => Store.Snapshots.HasMissedAsync(id, fence, fromSequenceNr), CancellationToken.None)
+        );
 
     protected override async Task<SelectedSnapshot?> LoadAsync(
         string persistenceId,

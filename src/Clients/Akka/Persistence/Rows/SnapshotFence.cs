@@ -10,9 +10,6 @@ internal sealed class SnapshotFence
     private long _sequenceNr;
     private ulong _loadedAt;
 
-    /// <summary>The events up to this one were deleted before the load, or are in the loaded snapshot.</summary>
-    private long _replaysAfter;
-
     /// <summary>
     /// The last change that the incarnation has seen; null if it has recovered without asking for a snapshot.
     /// </summary>
@@ -22,14 +19,9 @@ internal sealed class SnapshotFence
     {
         _seenChange = head.ChangedAt;
         _loadedAt = loadedAt;
-        _replaysAfter = head.EventsDeletedTo;
     }
 
-    public void NoteLoadedSnapshot(long sequenceNr)
-    {
-        _replaysAfter = Math.Max(_replaysAfter, sequenceNr);
-        NoteSequenceNr(sequenceNr);
-    }
+    public bool HasChangedSinceLoad(SnapshotHead head) => _seenChange is { } seen && head.ChangedAt != seen;
 
     public void NoteSequenceNr(long reached) => _sequenceNr = Math.Max(_sequenceNr, reached);
 
@@ -49,21 +41,18 @@ internal sealed class SnapshotFence
     /// </summary>
     public bool Supersedes(SnapshotHead head)
     {
-        // A deletion between the load and the replay hides events, but leaves the highest sequence number.
-        var hasSameEvents = _sequenceNr == head.SequenceNr && head.EventsDeletedTo <= _replaysAfter;
         var otherLoadedBy = head.LoadedAt == 0 ? head.ChangedAt : head.LoadedAt;
         var wasReverted = head.ChangedAt < _seenChange;
-        return hasSameEvents && _loadedAt > otherLoadedBy && !wasReverted;
+        return _sequenceNr == head.SequenceNr && _loadedAt > otherLoadedBy && !wasReverted;
     }
 
     /// <summary>Returns the head after a change by this incarnation.</summary>
-    public SnapshotHead NextHead(ulong startTs, long eventsDeletedTo) =>
+    public SnapshotHead NextHead(ulong startTs) =>
         new()
         {
             ChangedAt = startTs,
             Incarnation = _incarnation.ToString(),
             SequenceNr = _sequenceNr,
             LoadedAt = _loadedAt,
-            EventsDeletedTo = eventsDeletedTo,
         };
 }

@@ -68,7 +68,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
             .ConfigureAwait(false);
         if (row is null)
             return null;
-        fence?.NoteLoadedSnapshot(sequenceNr);
+        fence?.NoteSequenceNr(sequenceNr);
         using var data = new MemoryStream();
         for (var i = 0; i < row.Chunks; i++)
         {
@@ -97,11 +97,20 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
             cancellationToken
         );
 
+    /// <summary>Returns whether a snapshot from a sequence number on may have been saved since a load.</summary>
+    public async Task<bool> HasMissedAsync(string id, SnapshotFence fence, long fromSequenceNr)
+    {
+        using var view = await transactions.SnapshotAsync().ConfigureAwait(false);
+        var head = await ReadHeadAsync(view, id, CancellationToken.None).ConfigureAwait(false);
+        var later = Find(view, id, new SnapshotCriteria(fromSequenceNr, long.MaxValue), CancellationToken.None);
+        return fence.HasChangedSinceLoad(head) && await later.AnyAsync().ConfigureAwait(false);
+    }
+
     /// <summary>Records a deletion of events as a change of the snapshots, but leaves them as they are.</summary>
     /// <exception cref="WriterFencedException">The incarnation is stale.</exception>
-    public Task ClaimAsync(string id, SnapshotFence fence, long deletesEventsTo, CancellationToken cancellationToken) =>
+    public Task ClaimAsync(string id, SnapshotFence fence, CancellationToken cancellationToken) =>
         transactions.RunAsync(
-            transaction => PassFenceAsync(transaction, id, fence, isSave: false, deletesEventsTo, cancellationToken),
+            transaction => PassFenceAsync(transaction, id, fence, isSave: false, cancellationToken),
             PluginTxnOptions.Options,
             cancellationToken
         );
@@ -120,8 +129,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
             {
                 await change(transaction).ConfigureAwait(false);
                 if (fence is not null && transaction.PrimaryKey is not null)
-                    await PassFenceAsync(transaction, id, fence, isSave, deletesEventsTo: 0, cancellationToken)
-                        .ConfigureAwait(false);
+                    await PassFenceAsync(transaction, id, fence, isSave, cancellationToken).ConfigureAwait(false);
             },
             PluginTxnOptions.Options,
             cancellationToken
@@ -132,7 +140,6 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
         string id,
         SnapshotFence fence,
         bool isSave,
-        long deletesEventsTo,
         CancellationToken cancellationToken
     )
     {
@@ -140,7 +147,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
         var isAdmitted = fence.Admits(last) || (isSave && fence.Supersedes(last));
         if (!isAdmitted)
             throw WriterFencedException.BySnapshots(id);
-        var head = fence.NextHead(transaction.StartTimestamp, Math.Max(last.EventsDeletedTo, deletesEventsTo));
+        var head = fence.NextHead(transaction.StartTimestamp);
         await transaction.PutAsync(keys.SnapshotHead(id), head.ToByteArray(), cancellationToken).ConfigureAwait(false);
     }
 
