@@ -13,6 +13,7 @@ class Packer(ITikvClient tikv, ILogger<Packer> log) : BackgroundService
     private const int MaxAttempts = 3;
 
     private static readonly TupleKey _queue = new("to-pack");
+    private static readonly TransactionOptions _pessimistic = new() { Pessimistic = true };
 
     /// <summary>Adds a job. The queue is sorted by the time at which its jobs are due.</summary>
     public static Task EnqueueAsync(ITransaction transaction, long number, int failures = 0)
@@ -25,12 +26,11 @@ class Packer(ITikvClient tikv, ILogger<Packer> log) : BackgroundService
     {
         // The traces of polling would drown those of the requests.
         using var untraced = SuppressInstrumentationScope.Begin();
-        var options = new TransactionOptions { Pessimistic = true };
         while (true)
         {
             try
             {
-                if (await tikv.Transactions.RunAsync(RunNextJobAsync, options, stoppingToken))
+                if (await RunNextJobAsync(stoppingToken))
                     continue;
             }
             catch (TikvException error)
@@ -42,32 +42,46 @@ class Packer(ITikvClient tikv, ILogger<Packer> log) : BackgroundService
         }
     }
 
-    private async Task<bool> RunNextJobAsync(ITransaction transaction)
+    /// <returns>False if no job is due.</returns>
+    private async Task<bool> RunNextJobAsync(CancellationToken stoppingToken)
     {
-        var due = new KeyRange(_queue, _queue.Append(DateTimeOffset.UtcNow));
-        if (await transaction.LockAvailableAsync(due) is not [var job])
-            return false;
-        var key = TupleKey.FromBytes(job.Key);
-        var number = key.Get<long>(2);
-        await transaction.DeleteAsync(key);
-        var claimed = transaction.SetSavepoint();
+        IReadOnlyList<Pair> claimed = [];
         try
         {
-            await PackAsync(transaction, number);
+            await tikv.Transactions.RunAsync(ClaimAndPackAsync, _pessimistic, stoppingToken);
         }
-        // A conflict or a shutdown ends the transaction, and doesn't count as a failure of the job.
-        catch (Exception error) when (transaction.IsOpen)
+        catch (Exception error) when (claimed is [var job] && !stoppingToken.IsCancellationRequested)
         {
-            transaction.RollBackTo(claimed);
-            var failures = key.Get<int>(3) + 1;
-            log.LogWarning(error, "Attempt {Attempt} to pack order {Number} has failed", failures, number);
-            if (failures < MaxAttempts)
-                await EnqueueAsync(transaction, number, failures);
-            else
-                await transaction.PutAsync(SetAside.Append(number), error.Message);
+            var key = TupleKey.FromBytes(job.Key);
+            log.LogWarning(error, "Packing order {Number} has failed", key.Get<long>(2));
+            await tikv.Transactions.RunAsync(retry => PostponeAsync(retry, key, error), _pessimistic, stoppingToken);
         }
 
-        return true;
+        return claimed.Count > 0;
+
+        async Task ClaimAndPackAsync(ITransaction transaction)
+        {
+            var due = new KeyRange(_queue, _queue.Append(DateTimeOffset.UtcNow));
+            claimed = await transaction.LockAvailableAsync(due, limit: 1, stoppingToken);
+            if (claimed is not [var job])
+                return;
+            await transaction.DeleteAsync(job.Key, stoppingToken);
+            await PackAsync(transaction, TupleKey.FromBytes(job.Key).Get<long>(2));
+        }
+    }
+
+    private static async Task PostponeAsync(ITransaction transaction, TupleKey job, Exception error)
+    {
+        // The job may have been completed or postponed meanwhile.
+        if (await transaction.LockAsync(job) is null)
+            return;
+        await transaction.DeleteAsync(job);
+        var number = job.Get<long>(2);
+        var failures = job.Get<int>(3) + 1;
+        if (failures < MaxAttempts)
+            await EnqueueAsync(transaction, number, failures);
+        else
+            await transaction.PutAsync(SetAside.Append(number), error.Message);
     }
 
     private static async Task PackAsync(ITransaction transaction, long number)

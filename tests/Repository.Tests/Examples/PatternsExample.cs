@@ -75,41 +75,49 @@ internal static class PatternsExample
     )
     {
         // begin
-        var hasWorked = await client.Transactions.RunAsync(
-            async transaction =>
-            {
-                var due = new KeyRange(jobs, jobs.Append(clock.GetUtcNow()));
-                if (await transaction.LockAvailableAsync(due) is not [var job])
-                    return false;
-                await transaction.DeleteAsync(job.Key);
-                var claimed = transaction.SetSavepoint();
-                try
-                {
-                    await WorkAsync(transaction, job.ValueString);
-                }
-                catch (Exception error) when (transaction.IsOpen)
-                {
-                    console.WriteLine($"failed: {error.Message}");
-                    transaction.RollBackTo(claimed);
-                    var key = TupleKey.FromBytes(job.Key);
-                    var id = key.Get<long>(2);
-                    var failures = key.Get<int>(3) + 1;
-                    var retry = jobs.Append(clock.GetUtcNow().AddMinutes(failures), id, failures);
-                    await transaction.PutAsync(failures < 3 ? retry : new TupleKey("failed-job", id), job.Value);
-                }
+        var pessimistic = new TransactionOptions { Pessimistic = true };
+        IReadOnlyList<Pair> claimed = [];
+        try
+        {
+            await client.Transactions.RunAsync(RunNextAsync, pessimistic);
+        }
+        catch (Exception error) when (claimed is [var job])
+        {
+            console.WriteLine($"failed: {error.Message}");
+            await client.Transactions.RunAsync(transaction => PostponeAsync(transaction, job), pessimistic);
+        }
 
-                return true;
-            },
-            new TransactionOptions { Pessimistic = true }
-        );
+        async Task RunNextAsync(ITransaction transaction)
+        {
+            claimed = await transaction.LockAvailableAsync(new KeyRange(jobs, jobs.Append(clock.GetUtcNow())));
+            if (claimed is not [var job])
+                return;
+            await transaction.DeleteAsync(job.Key);
+            await WorkAsync(transaction, job.ValueString);
+        }
+
+        async Task PostponeAsync(ITransaction transaction, Pair job)
+        {
+            // The job may have been completed or postponed meanwhile.
+            if (await transaction.LockAsync(job.Key) is null)
+                return;
+            var key = TupleKey.FromBytes(job.Key);
+            var id = key.Get<long>(2);
+            var failures = key.Get<int>(3) + 1;
+            var retry = jobs.Append(clock.GetUtcNow().AddMinutes(failures), id, failures);
+            await transaction.DeleteAsync(key);
+            await transaction.PutAsync(failures < 3 ? retry : new TupleKey("failed-job", id), job.Value);
+        }
         // end
-        return hasWorked;
+        return claimed.Count > 0;
 
         async Task WorkAsync(ITransaction transaction, string job)
         {
             await transaction.PutAsync(new TupleKey("done", job), job);
+            var unfinished = transaction.GetAsync("customer");
             if (job == "poison")
                 throw new InvalidDataException(job);
+            await unfinished;
             console.WriteLine($"working: {job}");
         }
     }
