@@ -91,6 +91,7 @@ public sealed class TupleKeyTests
         Assert.All(ones, one => Assert.Equal("(1)", new TupleKey(one).ToString()));
         TuplePart?[] nulls = [(int?)null, (Guid?)null, (DateTime?)null, (Wide?)null, (string?)null, (byte[]?)null];
         Assert.All(nulls, absent => Assert.Equal("(null)", new TupleKey(absent).ToString()));
+        Assert.Equal("(null, null)", new TupleKey(null).Append(null).ToString());
     }
 
     [Fact]

@@ -25,7 +25,7 @@ public readonly record struct TupleKey
 
     /// <summary>Creates a tuple of these parts.</summary>
     /// <exception cref="ArgumentException">A string has an unpaired surrogate.</exception>
-    public TupleKey(params ReadOnlySpan<TuplePart?> parts) => _bytes = Encode(parts);
+    public TupleKey(params TuplePart?[]? parts) => _bytes = Encode(parts);
 
     private TupleKey(TikvBytes bytes) => _bytes = bytes;
 
@@ -52,9 +52,8 @@ public readonly record struct TupleKey
     }
 
     /// <summary>Returns a tuple with further parts.</summary>
-    /// <inheritdoc cref="TupleKey(ReadOnlySpan{TuplePart})" path="/exception"/>
-    public TupleKey Append(params ReadOnlySpan<TuplePart?> parts) =>
-        new(bytes: (byte[])[.. _bytes.Span, .. Encode(parts)]);
+    /// <inheritdoc cref="TupleKey(TuplePart[])" path="/exception"/>
+    public TupleKey Append(params TuplePart?[]? parts) => new(bytes: (byte[])[.. _bytes.Span, .. Encode(parts)]);
 
     /// <summary>
     /// Returns a part. An integer can be read as any integer type in which it fits, or as an enum, date or time. Times
@@ -85,11 +84,7 @@ public readonly record struct TupleKey
 
     internal List<object?> Decode() => TupleEncoding.Decode(_bytes.Span);
 
-    private static byte[] Encode(ReadOnlySpan<TuplePart?> parts)
-    {
-        var values = new List<object?>(parts.Length);
-        foreach (var part in parts)
-            values.Add(part?.Value);
-        return TupleEncoding.Encode(values);
-    }
+    /// <param name="parts">Null if the only argument was the literal null.</param>
+    private static byte[] Encode(TuplePart?[]? parts) =>
+        TupleEncoding.Encode(parts is null ? [null] : [.. parts.Select(part => part?.Value)]);
 }
