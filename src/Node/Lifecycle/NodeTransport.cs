@@ -30,6 +30,8 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?
 
     public FeedConnections Feeds => _network.Feeds;
 
+    public string ConnectionAdvice => "the node is not ready; an application can await TikvService.ReadyAsync";
+
     private TimestampRoute Timestamps => field ??= new TimestampRoute(AskForTimestampsAsync);
 
     /// <summary>Creates a client that connects at its first call.</summary>

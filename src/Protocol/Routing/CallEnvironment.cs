@@ -88,5 +88,5 @@ internal sealed record CallTimeoutInfo(
 /// <param name="Error">The region error, if a store answered with one.</param>
 internal sealed record AttemptFailure(FailureKind Problem, string Text, Error? Error = null)
 {
-    public static readonly AttemptFailure None = new(FailureKind.Other, "nothing was tried yet");
+    public static readonly AttemptFailure None = new(FailureKind.Other, "no attempt has failed");
 }

@@ -94,7 +94,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
         catch (TimeoutException e)
         {
             throw new ConnectionFailedException(
-                $"no response from {Environment.Options.Endpoints} in time: is PD running there?",
+                $"no response from {Environment.Options.Endpoints} in time: {_transport.ConnectionAdvice}",
                 e
             );
         }

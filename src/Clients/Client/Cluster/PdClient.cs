@@ -380,7 +380,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     private ConnectionFailedException NoEndpointResponded(List<string> problems, bool isTlsFailure) =>
         new(
             $"no response from {string.Join(", ", endpoints)} ({string.Join("; ", problems.Distinct())})"
-                + (isTlsFailure ? "" : ": is PD running there?")
+                + (isTlsFailure ? "" : $": {transport.ConnectionAdvice}")
         );
 
     /// <param name="Status">The gRPC status with which the server refused the call.</param>

@@ -15,6 +15,9 @@ internal interface ITransport : IStoreTransport, IAsyncDisposable
     /// <summary>Whether the client must keep track of PD's members, because it may outlive all its endpoints.</summary>
     bool DiscoversPd => false;
 
+    /// <summary>Ends the error message if the client cannot connect.</summary>
+    string ConnectionAdvice => "is PD running there?";
+
     /// <summary>Sends a request to PD, or an administrative request to the node itself.</summary>
     /// <param name="address">HOST:PORT of a node's PD port.</param>
     /// <param name="delivery">Shows, after an exception, whether the node may have received the request.</param>
