@@ -110,7 +110,13 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
         var message = $"{operation} did not finish within {limit} ({tries}; last: {text})";
         // Responses then wait in this process, so whatever seems to have gone wrong in the cluster may not have.
         if (ThreadPoolCompensation.Starvation is { } starvation)
-            return new DeadlineExceededException($"{starvation}. Probably for that reason, {message}");
+        {
+            message = $"{starvation}. Probably for that reason, {message}";
+            // A refusal keeps its type, because applications catch it.
+            if (problem is not (FailureKind.Locked or FailureKind.DiskFull or FailureKind.ServerIsBusy))
+                return new DeadlineExceededException(message);
+        }
+
         return problem switch
         {
             FailureKind.Tls => new ConnectionFailedException(message),
