@@ -285,7 +285,18 @@ internal sealed class Tmpfs : IDisposable
 {
     private readonly TemporaryDirectory _folder = new();
 
-    public Tmpfs(string size) => Programs.Run(["mount", "-t", "tmpfs", "-o", $"size={size}", "tkv-tests", Path]);
+    public Tmpfs(string size)
+    {
+        try
+        {
+            Programs.Run(["mount", "-t", "tmpfs", "-o", $"size={size}", "tkv-tests", Path]);
+        }
+        catch
+        {
+            _folder.Dispose();
+            throw;
+        }
+    }
 
     public string Path => _folder.Path;
 
