@@ -36,7 +36,8 @@ public sealed record TikvNodeOptions : IBindableOptions
 
     /// <summary>
     /// The port of the actor protocol, which nodes use among themselves. 0: any free port; allowed only for the role
-    /// client, because a cluster remembers the addresses of the others. For tests, see <see cref="TikvTestServices"/>.
+    /// client, because the cluster records the addresses of PD nodes and stores. For tests, see
+    /// <see cref="TikvTestServices"/>.
     /// </summary>
     public int Port { get; set; } = NodeOptions.DefaultPort;
 

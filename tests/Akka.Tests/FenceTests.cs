@@ -103,7 +103,7 @@ public sealed class FenceTests(SharedCluster shared)
                 var saving = loaded[next].SaveSnapshotAsync($"of {next}");
                 await (next >= latest ? saving : Assert.ThrowsAsync<WriterFencedException>(() => saving));
                 latest = Math.Max(latest, next);
-                // This incarnation only loads, which fences nobody.
+                // A new incarnation loads the snapshot. That must not prevent the earlier incarnations' saves.
                 Assert.Equal([$"of {latest}"], await other.Entity(id).RecoveredAsync());
             }
         }

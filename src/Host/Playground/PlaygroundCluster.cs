@@ -142,7 +142,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
             .Select(n => n.Number)
             .Where(n => !StoreEngines.Exist(PlaygroundNode.DirectoryOf(Root, n)))
             .ToHashSet();
-        // Nodes that start in vain would log that they miss the others.
+        // Check all ports first. Otherwise the nodes that do start would log connection errors before our message.
         ThrowIfTooManyAreDown(FailedNodes(_nodes.Select(n => PlaygroundAddress.CheckPorts(n.Number, _options))), empty);
         var starting = _nodes.Select(TryStartAsync).ToList();
         var starts = await WaitAsync(Task.WhenAll(starting), () =>

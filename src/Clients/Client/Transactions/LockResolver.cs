@@ -75,8 +75,9 @@ internal sealed class LockResolver
     }
 
     /// <summary>
-    /// Handles the locks that a search for available keys has found. Removes those of decided transactions, and adds
-    /// the others to <paramref name="skipped"/>. Waits for a put that may still commit into the snapshot.
+    /// Handles the locks that a search for available keys has found. Removes the locks of decided transactions, and
+    /// adds running transactions to <paramref name="skipped"/>. Waits if a transaction may still commit a put at or
+    /// before <paramref name="readTs"/>.
     /// </summary>
     public async Task ResolveOrSkipAsync(Call call, IReadOnlyList<LockInfo> locks, ulong readTs, BypassedLocks skipped)
     {
