@@ -58,6 +58,19 @@ public sealed class DeleteRangeTests
         Assert.Equal("abdfx", await KeysAsync(tikv.Transactions));
     }
 
+    [Fact]
+    public async Task Deleted_values_count_only_if_locks_would_load_them()
+    {
+        await using var tikv = await _cluster.ConnectAsync(options => options with { MaxTransactionBytes = 1000 });
+        await tikv.Transactions.RunAsync(write => write.PutAsync("b", new byte[600]));
+        await tikv.Transactions.RunAsync(write => write.PutAsync("d", new byte[600]));
+        await using var pessimistic = await tikv.Transactions.BeginAsync(new() { Pessimistic = true });
+
+        await Assert.ThrowsAsync<TxnTooLargeException>(() => pessimistic.DeleteRangeAsync("", ""));
+
+        Assert.Equal(4, await tikv.Transactions.RunAsync(optimistic => optimistic.DeleteRangeAsync("", "")));
+    }
+
     [Theory]
     [InlineData(TransactionIsolation.Snapshot, "c", "c")]
     [InlineData(TransactionIsolation.Snapshot, "d", "bdfx")]

@@ -59,7 +59,10 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     /// no limit. A key that another transaction inserts meanwhile remains, or is a conflict if this one is
     /// <see cref="TransactionIsolation.Serializable"/>. A call that fails deletes nothing.
     /// </summary>
-    /// <returns>The number of deleted keys. Each counts towards the transaction's limits.</returns>
+    /// <returns>
+    /// The number of deleted keys. Each counts towards the transaction's limits. In a pessimistic transaction, the
+    /// values of the range must fit the size limit too.
+    /// </returns>
     /// <exception cref="InvalidRequestException">The range is inverted, or a bound is too long.</exception>
     /// <inheritdoc cref="PutAsync"/>
     Task<int> DeleteRangeAsync(TikvBytes start, TikvBytes end, CancellationToken cancellationToken = default);

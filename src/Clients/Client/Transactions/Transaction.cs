@@ -166,7 +166,8 @@ internal sealed class Transaction : ITransaction
     {
         using var running = StartCall();
         ThrowIfReadOnly();
-        var options = new ScanOptions { KeysOnly = true };
+        // A pessimistic lock loads its value and keeps it, so the values must fit too.
+        var options = new ScanOptions { KeysOnly = _locks is null };
         options.Check(start.Span, end.Span);
         _deletesRanges = true;
         using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
@@ -177,7 +178,7 @@ internal sealed class Transaction : ITransaction
         {
             ThrowIfEnded();
             requestKeys.Add(_cluster.Keys.ToRequestKey(pair.Key));
-            bytes += requestKeys[^1].Length;
+            bytes += requestKeys[^1].Length + pair.Value.Length;
             // The range may be far larger than the memory.
             _writes.CheckLimits(requestKeys.Count, bytes);
         }
