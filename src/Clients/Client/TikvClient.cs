@@ -4,6 +4,7 @@ using TiKvActors.Client.Raw;
 using TiKvActors.Client.Transactions;
 using TiKvActors.Client.Transport;
 using TiKvActors.Client.Watches;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client;
@@ -134,9 +135,7 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     }
 
     /// <summary>Closes the client like <see cref="DisposeAsync"/>, and blocks the thread meanwhile.</summary>
-#pragma warning disable VSTHRD002 // No await of the client returns to the caller's synchronization context.
-    public void Dispose() => DisposeAsync().AsTask().GetAwaiter().GetResult();
-#pragma warning restore VSTHRD002
+    public void Dispose() => SyncOverAsync.Wait(DisposeAsync());
 
     /// <summary>Creates a client and connects it. If that fails, closes it again.</summary>
     internal static async Task<TikvClient> OpenAsync(Func<TikvClient> create, CancellationToken cancellationToken)

@@ -6,6 +6,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Hosting.Applications;
 
@@ -63,10 +64,8 @@ internal sealed class AkkaHostingSetup(TikvNodeOptions options, SharedActorSyste
         // No service can be added any more. This event is the only other way to make the host wait for the node.
         lifetime?.ApplicationStopped.Register(new NodeHostedService(node).Dispose);
         // Akka.Hosting terminates a shared system among the host's services, so the node must wait before they stop.
-#pragma warning disable VSTHRD002 // The event's handlers can't await.
         if (shared is not null)
-            lifetime?.ApplicationStopping.Register(() => node.WaitUntilSafeToStopAsync().GetAwaiter().GetResult());
-#pragma warning restore VSTHRD002
+            lifetime?.ApplicationStopping.Register(() => SyncOverAsync.Wait(node.WaitUntilSafeToStopAsync()));
         // The event never comes if the host fails to start, or is disposed of without being stopped.
         system.RegisterOnTermination(() =>
         {

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Hosting;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Hosting.Applications;
 
@@ -31,7 +32,5 @@ internal sealed class NodeHostedService(TikvService node) : IHostedLifecycleServ
 
     public ValueTask DisposeAsync() => new(node.StopAsync());
 
-#pragma warning disable VSTHRD002 // The caller can't await, and the node stops on the thread pool.
-    public void Dispose() => node.StopAsync().GetAwaiter().GetResult();
-#pragma warning restore VSTHRD002
+    public void Dispose() => SyncOverAsync.Wait(node.StopAsync());
 }

@@ -12,6 +12,7 @@ using TiKvActors.Actors.Nodes;
 using TiKvActors.Actors.Workarounds;
 using TiKvActors.Node;
 using TiKvActors.Node.Lifecycle;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Hosting.Applications;
 
@@ -53,9 +54,7 @@ internal sealed class SharedActorSystem(NodeConfig node, SerializationSetup? ser
         if (builder.Configuration.HasValue && builder.Configuration.Value.GetValue("tikv") is { } earlier)
             options.UseConfig(Only("tikv", earlier));
         PathSettings.CheckAbsolute(options.ToCheckedConfig());
-#pragma warning disable VSTHRD002 // The builder can't await. Only the lookup of a host name waits.
-        var node = NodeConfig.CreateAsync(options.ToCheckedConfig(), options.Setups).GetAwaiter().GetResult();
-#pragma warning restore VSTHRD002
+        var node = SyncOverAsync.Wait(NodeConfig.CreateAsync(options.ToCheckedConfig(), options.Setups));
         builder.AddHocon(node.Hocon, HoconAddMode.Prepend).WithActorRefProvider(ProviderSelection.Cluster.Instance);
         foreach (var setup in node.Setups)
             builder.AddSetup(setup);
@@ -112,9 +111,7 @@ internal sealed class SharedActorSystem(NodeConfig node, SerializationSetup? ser
         var log = services.GetService<ILoggerFactory>()?.CreateLogger(NodeLogger.Category);
         var stopping = services.GetService<IHostApplicationLifetime>()?.ApplicationStopping ?? CancellationToken.None;
         var predecessor = new PredecessorWait(reason => log?.PredecessorAwaited(reason), stopping);
-#pragma warning disable VSTHRD002 // The constructor of the actor system can't await.
-        predecessor.WaitAsync(node).GetAwaiter().GetResult();
-#pragma warning restore VSTHRD002
+        SyncOverAsync.Wait(predecessor.WaitAsync(node));
     }
 
     private static void CheckUnchanged(Config config, ActorSystem system)

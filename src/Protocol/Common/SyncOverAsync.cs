@@ -6,7 +6,7 @@ namespace TiKvActors.Protocol.Common;
 /// </summary>
 internal static class SyncOverAsync
 {
-#pragma warning disable VSTHRD002 // No await of the client returns to the caller's synchronization context.
+#pragma warning disable VSTHRD002 // No await of these calls returns to the caller's synchronization context.
     public static void Wait(Task call)
     {
         var added = Thread.CurrentThread.IsThreadPoolThread && !call.IsCompleted ? ThreadPoolCompensation.Add(1) : 0;
