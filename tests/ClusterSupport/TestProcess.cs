@@ -32,7 +32,10 @@ public class TestProcess : IAsyncDisposable
 
     public bool HasExited => _process.HasExited;
 
-    /// <summary>What the process has written to both streams so far.</summary>
+    /// <summary>
+    /// What has been read from both streams so far. Either can lag behind the other, so use
+    /// <see cref="PrintsAsync"/> to expect a line from a running process.
+    /// </summary>
     public string Output => string.Join('\n', _lines.Select(line => line.Text));
 
     /// <summary>The lines of the standard output alone.</summary>

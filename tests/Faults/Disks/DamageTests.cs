@@ -45,9 +45,9 @@ public sealed class DamageTests
             var whole = await File.ReadAllBytesAsync(file);
             await File.WriteAllBytesAsync(file, Flipped(whole, name == "CURRENT" ? 0 : whole.Length / 2));
             await using var playground = await StartAsync(data.Path, folder, Hocon, null);
-            Assert.Contains($"node 3 is down: corruption in {file}: ", playground.Output, StringComparison.Ordinal);
-            Assert.Contains(what, playground.Output, StringComparison.Ordinal);
-            Assert.Contains("Replace it by a new store", playground.Output, StringComparison.Ordinal);
+            await playground.PrintsAsync($"node 3 is down: corruption in {file}: ");
+            await playground.PrintsAsync(what);
+            await playground.PrintsAsync("Replace it by a new store");
             await using var tikv = await ConnectAsync(playground);
             var client = tikv.Raw;
             await RowsAreThereAsync(client);
@@ -212,7 +212,7 @@ public sealed class DamageTests
         await using var processes = PlaygroundProcess.Launch($"--data \"{root}\" --processes");
         await Eventually.TrueAsync(() => processes.Ready.IsCompleted, () => processes.Output);
         var file = Path.Combine(root, $"store-{store}", "raft", "CURRENT");
-        Assert.Contains($"node {store} is down: corruption in {file}: ", processes.Output, StringComparison.Ordinal);
+        await processes.PrintsAsync($"node {store} is down: corruption in {file}: ");
         await using var tikv = await ConnectAsync(processes);
         var client = tikv.Raw;
         await RowsAreThereAsync(client);

@@ -262,12 +262,8 @@ public class ServerTests(ITestOutputHelper print)
         Assert.Equal(0, await cluster[0].TerminateAsync());
         await Task.WhenAll(cluster.StartAsync(0), cluster.Launch(1, "--role store").ReadyAsync());
         const string Warning = "warning: each region has only 1 replica, though there are 2 stores";
-        Assert.Contains(Warning, cluster[1].Output, StringComparison.Ordinal);
-        Assert.Contains(
-            "TKA416 Too few replicas: each region has only 1 replica",
-            cluster[0].Output,
-            StringComparison.Ordinal
-        );
+        await cluster[1].PrintsAsync(Warning);
+        await cluster[0].PrintsAsync("TKA416 Too few replicas: each region has only 1 replica");
         Assert.Contains(Warning, (await cluster.TryAsync("ctl", "store", "list")).Error, StringComparison.Ordinal);
         var (exitCode, _, error) = await cluster.TryAsync("ctl", "config", "set", "max-replicas", "3");
         Assert.Equal(1, exitCode);
