@@ -56,6 +56,7 @@ internal sealed class TikvExtension : IExtension
         _system = system;
         _log = DynamicLevelLog.Of(system, typeof(TikvExtension));
         Settings = TikvSettings.From(system.Settings.Config);
+        PrivateFields.Load();
         AkkaSettingsCheck.Run(system, Settings);
         Address = system.Provider.DefaultAddress.HostAndPort();
         Clients = system.Settings.Setup.Get<ClientAddresses>().GetOrElse(ClientAddresses.None);

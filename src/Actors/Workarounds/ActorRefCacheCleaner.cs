@@ -1,4 +1,3 @@
-using System.Reflection;
 using Akka.Actor;
 using Akka.Remote;
 
@@ -11,21 +10,17 @@ namespace TiKvActors.Actors.Workarounds;
 /// </summary>
 internal static class ActorRefCacheCleaner
 {
-    private const BindingFlags Private = BindingFlags.Instance | BindingFlags.NonPublic;
-
-    /// <summary>
-    /// Frees the caches of a system that has terminated. Does nothing if it has none, or if Akka's fields have changed.
-    /// </summary>
+    /// <summary>Frees the caches of a system that has terminated. Does nothing if it has none.</summary>
     public static void Release(ActorSystem system)
     {
-        var field = typeof(RemoteActorRefProvider).GetField("_actorRefResolveThreadLocalCache", Private);
+        var fields = PrivateFields.Load();
         if (
             system is not ExtendedActorSystem { Provider: RemoteActorRefProvider provider }
-            || field?.GetValue(provider) is not { } caches
+            || fields.ActorRefCaches.GetValue(provider) is not { } caches
         )
             return;
         // Without them, the provider still resolves references.
-        field.SetValue(provider, null);
-        (caches.GetType().GetField("_current", Private)?.GetValue(caches) as IDisposable)?.Dispose();
+        fields.ActorRefCaches.SetValue(provider, null);
+        ((IDisposable?)fields.ThreadLocalCache.GetValue(caches))?.Dispose();
     }
 }

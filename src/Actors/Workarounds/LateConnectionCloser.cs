@@ -1,9 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net.Sockets;
 using System.Reflection;
-using Akka.Configuration;
 using DotNetty.Transport.Channels;
-using DotNetty.Transport.Channels.Sockets;
 
 namespace TiKvActors.Actors.Workarounds;
 
@@ -15,14 +13,7 @@ namespace TiKvActors.Actors.Workarounds;
 /// </summary>
 internal sealed class LateConnectionCloser : ChannelHandlerAdapter
 {
-    private readonly FieldInfo _acceptOperation = typeof(TcpServerSocketChannel).GetField(
-        "acceptOperation",
-        BindingFlags.Instance | BindingFlags.NonPublic
-    )
-        ?? throw new ConfigurationException(
-            "this version of DotNetty is not supported: TcpServerSocketChannel has no field acceptOperation"
-        );
-
+    private readonly FieldInfo _acceptOperation = PrivateFields.Load().AcceptOperation;
     private readonly ConcurrentDictionary<IChannel, bool> _open = new();
     private IChannel? _listener;
 

@@ -4,7 +4,6 @@ using Akka.Actor;
 using Akka.Configuration;
 using Akka.Remote.Transport;
 using DotNetty.Transport.Channels;
-using DotNetty.Transport.Channels.Sockets;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Tls;
 using TiKvActors.Storage.Resources;
@@ -22,24 +21,25 @@ namespace TiKvActors.Actors.Workarounds;
 internal sealed class NodeConnectionLimit : ITransportAdapterProvider
 {
     /// <exception cref="ConfigurationException">The transport is not Akka.Remote's TCP transport itself.</exception>
+    /// <inheritdoc cref="PrivateFields.Load" path="/exception"/>
     public Transport Create(Transport wrappedTransport, ExtendedActorSystem system)
     {
+        if (!PrivateFields.Load().ServerChannel.DeclaringType!.IsInstanceOfType(wrappedTransport))
+        {
+            throw new ConfigurationException(
+                "tikv-connection-limit must be the first of akka.remote.dot-netty.tcp.applied-adapters"
+            );
+        }
+
         var limited = new LimitedTransport(wrappedTransport);
         TlsHandshakeGuard.ContainFailures(wrappedTransport, limited.SecureOutgoing);
         return limited;
     }
 
-    private static FieldInfo FieldOf(Type type, string name) =>
-        type.GetField(name, BindingFlags.Instance | BindingFlags.NonPublic)
-        ?? throw new ConfigurationException(
-            "tikv-connection-limit must be the first of akka.remote.dot-netty.tcp.applied-adapters: "
-                + $"{type.Name} has no field {name}"
-        );
-
     private sealed class LimitedTransport : Transport
     {
         private readonly Transport _tcp;
-        private readonly FieldInfo _serverChannel;
+        private readonly FieldInfo _serverChannel = PrivateFields.Load().ServerChannel;
         private readonly Acceptor _acceptor;
         private readonly LateConnectionCloser _late = new();
 
@@ -53,7 +53,6 @@ internal sealed class NodeConnectionLimit : ITransportAdapterProvider
             _tcp = tcp;
             Config = tcp.Config;
             System = tcp.System;
-            _serverChannel = FieldOf(tcp.GetType(), "ServerChannel");
             _acceptor = new Acceptor(channel => Secure(channel, target: null));
         }
 
@@ -101,7 +100,7 @@ internal sealed class NodeConnectionLimit : ITransportAdapterProvider
     /// <summary>Handles what the listening channel reads: the channels of new connections.</summary>
     private sealed class Acceptor(Action<IChannel> accepted) : ChannelHandlerAdapter
     {
-        private readonly FieldInfo _socket = FieldOf(typeof(AbstractSocketChannel), "Socket");
+        private readonly FieldInfo _socket = PrivateFields.Load().Socket;
         private int _open;
 
         public override void ChannelRead(IChannelHandlerContext context, object message)

@@ -1,5 +1,4 @@
 using System.Reflection;
-using Akka.Configuration;
 using Akka.Remote.Transport;
 using DotNetty.Handlers.Tls;
 using DotNetty.Transport.Channels;
@@ -19,13 +18,12 @@ internal static class TlsHandshakeGuard
 {
     /// <param name="tcp">Akka.Remote's TCP transport, before its first connection.</param>
     /// <param name="opening">Gets each new channel, in the asynchronous flow of the call that opens it.</param>
-    /// <exception cref="ConfigurationException">This version of Akka.Remote has other fields.</exception>
     public static void ContainFailures(Transport tcp, Action<IChannel> opening)
     {
         if (!tcp.SchemeIdentifier.StartsWith("ssl", StringComparison.Ordinal))
             return;
-        var handshake = FieldOf("TcpClientHandler", "_tlsHandshakePromise");
-        var threads = FieldOf("DotNettyTransport", "_clientEventLoopGroup");
+        var handshake = PrivateFields.Load().TlsHandshake;
+        var threads = PrivateFields.Load().ClientEventLoops;
         var replaced = (IEventLoopGroup)threads.GetValue(tcp)!;
         threads.SetValue(
             tcp,
@@ -33,14 +31,6 @@ internal static class TlsHandshakeGuard
         );
         _ = replaced.ShutdownGracefullyAsync();
     }
-
-    private static FieldInfo FieldOf(string type, string name) =>
-        typeof(Transport)
-            .Assembly.GetType($"Akka.Remote.Transport.DotNetty.{type}")
-            ?.GetField(name, BindingFlags.Instance | BindingFlags.NonPublic)
-        ?? throw new ConfigurationException(
-            $"TLS doesn't work with this version of Akka.Remote: {type} has no field {name}"
-        );
 
     private sealed class GuardingLoop(IEventLoopGroup group, FieldInfo handshake, Action<IChannel> opening)
         : SingleThreadEventLoop(group),

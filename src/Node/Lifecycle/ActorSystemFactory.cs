@@ -68,6 +68,8 @@ internal sealed class ActorSystemFactory(NodeConfig node)
 
     private static ActorSystem Create(Config config, Setup[] setups)
     {
+        // Remoting would bury this error in several others.
+        PrivateFields.Load();
         var all = setups.Aggregate(
             BootstrapSetup.Create().WithConfig(config).And(RemotingLogFilter.WithoutLostConnections),
             (others, setup) => others.And(setup)
