@@ -45,10 +45,11 @@ internal static class WarmUp
         TimeSpan timeout
     )
     {
-        // Only the user of this process can enter this directory, and so reach the socket.
-        var directory = Directory.CreateTempSubdirectory("tkv-");
+        DirectoryInfo? directory = null;
         try
         {
+            // Only the user of this process can enter this directory, and so reach the socket.
+            directory = Directory.CreateTempSubdirectory("tkv-");
             var path = Path.Combine(directory.FullName, "warm-up");
             var server = await GrpcServer
                 .StartAsync(
@@ -67,13 +68,21 @@ internal static class WarmUp
                 await CallAllAsync(channel, mode, timeout).ConfigureAwait(false);
             }
         }
-        catch (Exception e) when (e is IOException or SocketException or HttpRequestException)
+        // The temporary directory may be missing or read-only, or its path too long for a socket.
+        catch (Exception e)
+            when (e
+                    is IOException
+                        or UnauthorizedAccessException
+                        or ArgumentOutOfRangeException
+                        or SocketException
+                        or HttpRequestException
+            )
         {
             report("warm-up failed, so the first calls of clients may be slow", e);
         }
         finally
         {
-            directory.Delete(recursive: true);
+            directory?.Delete(recursive: true);
         }
     }
 
@@ -85,6 +94,7 @@ internal static class WarmUp
                 DisposeHttpClient = true,
                 HttpHandler = new SocketsHttpHandler
                 {
+                    UseProxy = false,
                     ConnectCallback = async (_, cancellation) =>
                     {
                         var socket = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);

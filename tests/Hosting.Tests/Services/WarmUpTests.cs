@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Net;
 using Grpc.Core;
 using TiKvActors.Node.Grpc;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -26,6 +27,8 @@ public sealed class WarmUpTests
             new(PD.Descriptor, binder => PD.BindService(binder, pd)),
             new(Tikv.Descriptor, binder => Tikv.BindService(binder, store)),
         ];
+        // The machine has a proxy, which the calls must not use. The hosts of other tests bypass it.
+        HttpClient.DefaultProxy = new WebProxy("http://127.0.0.1:1") { BypassList = ["^(?!http://warm-up)"] };
         await WarmUp.RunAsync(
             services,
             APIVersion.V1,
