@@ -7,5 +7,17 @@ internal static class LauncherScript
     public static bool IsInUse { get; } = Environment.GetEnvironmentVariable("TKV_SCRIPT") is not null;
 
     /// <summary>The program's name in a line that the user is asked to copy.</summary>
-    public static string ProgramName => IsInUse ? "./tkv" : "tkv";
+    public static string ProgramName
+    {
+        get
+        {
+            if (IsInUse)
+                return "./tkv";
+            // After `dotnet run`, the program is in its project's output directory, and not on the PATH.
+            if (!File.Exists(Path.Combine(AppContext.BaseDirectory, "../../../Host.csproj")))
+                return "tkv";
+            var program = Path.GetRelativePath(".", Path.Combine(AppContext.BaseDirectory, "tkv.dll"));
+            return $"dotnet \"{program}\"";
+        }
+    }
 }
