@@ -37,17 +37,14 @@ jobs:
         if: env.FULL == 'true'
         run: sudo --preserve-env env "PATH=$PATH" ./tkv test --full
 
-  # The other areas need Linux: they send signals, and use its network namespaces and file systems.
+  # The tests that need Linux or root skip themselves.
   other-systems:
     strategy:
       fail-fast: false
       matrix:
         system: [windows-2025, macos-15, ubuntu-24.04-arm]
     runs-on: ${{ matrix.system }}
-    timeout-minutes: 40
-    defaults:
-      run:
-        shell: bash
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
         with:
@@ -55,12 +52,7 @@ jobs:
       - uses: actions/setup-dotnet@v4
         with:
           dotnet-version: 10.0.x
-      - run: dotnet build TiKvActors.sln -c Release
-      - name: Test the storage, the client and what decides
-        run: |
-          for area in Protocol Raft Storage Regions Placement Client; do
-            dotnet test "tests/$area.Tests" -c Release --no-build
-          done
+      - run: dotnet test
 
   docs:
     runs-on: ubuntu-24.04

@@ -1,11 +1,13 @@
+using TiKvActors.Stress;
+
 namespace TiKvActors.ClusterSupport;
 
 /// <summary>
 /// The playground of a project's tests that only need some cluster. They run sequentially, each with keys of its own.
-/// xUnit requires each project to define the collection itself.
+/// It has the layout of a <see cref="LargeServer"/>. xUnit requires each project to define the collection itself.
 /// </summary>
 public sealed class SharedPlayground()
-    : PlaygroundProcess($"--ephemeral {Settings}", Ports.FreeOffset()),
+    : PlaygroundProcess($"--ephemeral {Settings}", Ports.FreeOffset(), LargeServer.Environment),
         IAsyncLifetime
 {
     /// <summary>Tests check how these settings are shown.</summary>

@@ -44,7 +44,11 @@ public class TestProcess : IAsyncDisposable
     public Task PrintsAsync(string text) =>
         Eventually.TrueAsync(() => Output.Contains(text), () => $"\"{text}\" in:\n{Output}");
 
-    public Task SignalAsync(string signal) => ChildProcess.SignalAsync(_process, signal);
+    public Task SignalAsync(string signal)
+    {
+        Needs.Unix("signals");
+        return ChildProcess.SignalAsync(_process, signal);
+    }
 
     /// <summary>Writes a line to the standard input of the process.</summary>
     public async Task TypeAsync(string line)

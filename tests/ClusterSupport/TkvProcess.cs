@@ -15,7 +15,7 @@ public class TkvProcess : TestProcess
     /// A command that executes the command after it in the same process, such as <c>ip netns exec</c>.
     /// </param>
     public TkvProcess(string arguments, IReadOnlyDictionary<string, string>? environment = null, string? within = null)
-        : this(Parse($"{within} dotnet \"{Program}\" {arguments}"), environment, new TemporaryDirectory()) { }
+        : this(Parse(arguments, within), environment, new TemporaryDirectory()) { }
 
     /// <param name="command">A command that ends up as <c>tkv</c> in the same process.</param>
     public TkvProcess(string[] command, string? directory = null)
@@ -86,13 +86,15 @@ public class TkvProcess : TestProcess
 
     private static ProcessStartInfo WithTemporaryDirectory(ProcessStartInfo start, TemporaryDirectory temporary)
     {
-        start.Environment["TMPDIR"] = temporary.Path;
+        start.Environment[OperatingSystem.IsWindows() ? "TMP" : "TMPDIR"] = temporary.Path;
         return start;
     }
 
-    private static ProcessStartInfo Parse(string commandLine)
+    private static ProcessStartInfo Parse(string arguments, string? within)
     {
-        var parts = commandLine.TrimStart().Split(' ', 2);
+        if (within is not null)
+            Needs.Linux("the tools that run a node");
+        var parts = $"{within} dotnet \"{Program}\" {arguments}".TrimStart().Split(' ', 2);
         return new ProcessStartInfo(parts[0], parts[1]);
     }
 }

@@ -19,7 +19,7 @@ public sealed class ConnectionTests : IAsyncLifetime
     /// <summary>
     /// Shorter than Kestrel's own shutdown timeout: after 30 s Kestrel would cut the remaining connections.
     /// </summary>
-    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
     private TestServer _server = null!;
 

@@ -20,7 +20,7 @@ public sealed class ActorClientTests(SharedPlayground cluster) : IAsyncLifetime
         }
         """;
 
-    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
     private readonly List<ActorSystem> _systems = [];
 

@@ -12,7 +12,7 @@ namespace TiKvActors.Hosting.Tests;
 [Collection(nameof(SharedPlayground))]
 public sealed class ClusterClientTests(SharedPlayground cluster)
 {
-    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
     [Theory]
     [InlineData("on")]

@@ -187,7 +187,9 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         feed.CopySample(sample);
         var tests = feed.CopySample($"{sample}.Tests");
         using var temporary = new TemporaryDirectory();
-        var log = await feed.RunAsync($"dotnet test {tests} -e TMPDIR={temporary.Path} -- xUnit.MaxParallelThreads=2");
+        var log = await feed.RunAsync(
+            $"dotnet test {tests} -e TMPDIR='{temporary.Path}' -- xUnit.MaxParallelThreads=2"
+        );
         Assert.Contains("Passed!", log);
         Assert.Empty(Directory.GetDirectories(temporary.Path, "tikv-*"));
         Assert.False(Directory.Exists(feed.File($"{sample}/data")));

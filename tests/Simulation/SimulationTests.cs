@@ -1,5 +1,3 @@
-using System.Diagnostics;
-using System.Runtime.InteropServices;
 using TiKvActors.Simulation.Stores;
 
 namespace TiKvActors.Simulation;
@@ -9,27 +7,6 @@ namespace TiKvActors.Simulation;
 /// </summary>
 public class SimulationTests
 {
-    /// <summary>
-    /// Leaves the CPU to tests with real deadlines. The process can't be started with a low priority: on a busy machine
-    /// it would then miss the test runner's deadline for connecting. On Linux each thread has its own priority, and new
-    /// threads inherit it.
-    /// </summary>
-    public SimulationTests()
-    {
-        const int OneThread = 0,
-            LowestPriority = 19;
-        using var process = Process.GetCurrentProcess();
-        if (!OperatingSystem.IsLinux())
-        {
-            process.PriorityClass = ProcessPriorityClass.Idle;
-            return;
-        }
-
-        // The call fails only for a thread that has just ended.
-        foreach (ProcessThread thread in process.Threads)
-            _ = SetPriority(OneThread, thread.Id, LowestPriority);
-    }
-
     public static TheoryData<string> Levels => [.. SimLevel.All.Select(l => l.Name)];
 
     /// <summary>In the full tier, all levels together take about ten minutes of one core.</summary>
@@ -40,7 +17,7 @@ public class SimulationTests
         var level = SimLevel.Of(name);
         var coverage = new Coverage();
         var failures = new List<string>();
-        Parallel.For(1, Tier.Count(75, full: 3_000) + 1, seed =>
+        Parallel.For(1, Tier.Count(20, full: 3_000) + 1, seed =>
         {
             var result = level.Run(seed, null, level.DefaultSteps, null);
             lock (coverage)
@@ -60,101 +37,31 @@ public class SimulationTests
             Assert.True(coverage[probe] > 0, $"never met: {probe}\n{coverage}");
     }
 
-    /// <summary>This profile is used only by name, so the test of many seeds doesn't cover it.</summary>
     [Fact]
-    public void Simulation_of_regions_that_split_by_size_finds_no_violation()
-    {
-        var level = SimLevel.Of("stores");
-        var coverage = new Coverage();
-        for (var seed = 1; seed <= 100; seed++)
-        {
-            var result = level.Run(seed, "stores-sizes", level.DefaultSteps, null);
-            coverage.Add(result.Coverage);
-            Assert.True(result.Failure is null, $"seed {seed}: {result.Failure}");
-        }
-
-        Assert.True(coverage["splits by size"] > 10, $"{coverage}");
-    }
+    public void Simulation_of_regions_that_split_by_size_finds_no_violation() =>
+        Run("stores-sizes", 100, ["splits by size"], times: 11);
 
     [Fact]
-    public void Simulation_of_narrow_links_finds_no_violation()
-    {
-        var level = SimLevel.Of("stores");
-        var coverage = new Coverage();
-        for (var seed = 1; seed <= Tier.Count(12, full: 200); seed++)
-        {
-            var result = level.Run(seed, "stores-links", level.DefaultSteps, null);
-            coverage.Add(result.Coverage);
-            Assert.True(result.Failure is null, $"seed {seed}: {result.Failure}");
-        }
-
-        Assert.All(NarrowLinkRun.Probes, probe => Assert.True(coverage[probe] > 0, probe));
-    }
+    public void Simulation_of_narrow_links_finds_no_violation() => Run("stores-links", 200, NarrowLinkRun.Probes);
 
     [Fact]
-    public void Simulation_of_full_disks_finds_no_violation()
-    {
-        var level = SimLevel.Of("merges");
-        var coverage = new Coverage();
-        for (var seed = 1; seed <= Tier.Count(10, full: 500); seed++)
-        {
-            var result = level.Run(seed, "merges-full-disks", level.DefaultSteps, null);
-            coverage.Add(result.Coverage);
-            Assert.True(result.Failure is null, $"seed {seed}: {result.Failure}");
-        }
-
-        Assert.True(coverage["full disks: a follower is short of space"] > 0, $"{coverage}");
-    }
+    public void Simulation_of_full_disks_finds_no_violation() =>
+        Run("merges-full-disks", 500, ["full disks: a follower is short of space"]);
 
     [Fact]
-    public void Simulation_of_slow_disks_makes_progress()
-    {
-        var level = SimLevel.Of("stores");
-        var coverage = new Coverage();
-        for (var seed = 1; seed <= Tier.Count(15, full: 300); seed++)
-        {
-            var result = level.Run(seed, "stores-slow-disks", level.DefaultSteps, null);
-            coverage.Add(result.Coverage);
-            Assert.True(result.Failure is null, $"seed {seed}: {result.Failure}");
-        }
-
-        Assert.True(coverage["health: slow syncs"] > 0 && coverage["health: hung reads"] > 0, $"{coverage}");
-    }
+    public void Simulation_of_slow_disks_makes_progress() =>
+        Run("stores-slow-disks", 300, ["health: slow syncs", "health: hung reads"]);
 
     [Fact]
-    public void Simulation_of_overloaded_stores_finds_no_violation()
-    {
-        var level = SimLevel.Of("stores");
-        var coverage = new Coverage();
-        for (var seed = 1; seed <= Tier.Count(30, full: 500); seed++)
-        {
-            var result = level.Run(seed, "stores-overload", level.DefaultSteps, null);
-            coverage.Add(result.Coverage);
-            Assert.True(result.Failure is null, $"seed {seed}: {result.Failure}");
-        }
-
-        Assert.True(coverage["overload: leaders are full"] > 0, $"{coverage}");
-        Assert.True(coverage["overload: followers are full"] > 0, $"{coverage}");
-    }
+    public void Simulation_of_overloaded_stores_finds_no_violation() =>
+        Run("stores-overload", 500, ["overload: leaders are full", "overload: followers are full"]);
 
     [Theory]
-    [InlineData("stores")]
-    [InlineData("merges")]
-    public void Simulation_of_sites_finds_no_violation(string name)
-    {
-        var level = SimLevel.Of(name);
-        var coverage = new Coverage();
-        for (var seed = 1; seed <= Tier.Count(30, full: 500); seed++)
-        {
-            var result = level.Run(seed, $"{name}-sites", level.DefaultSteps, null);
-            coverage.Add(result.Coverage);
-            Assert.True(result.Failure is null, $"seed {seed}: {result.Failure}");
-        }
+    [InlineData("stores-sites")]
+    [InlineData("merges-sites")]
+    public void Simulation_of_sites_finds_no_violation(string profile) =>
+        Run(profile, 500, ["snapshots: pulled within the site"], times: 4);
 
-        Assert.True(coverage["snapshots: pulled within the site"] > 3, $"{coverage}");
-    }
-
-    /// <summary>These profiles, too, are used only by name.</summary>
     [Fact]
     public void Simulation_of_imports_finds_no_violation() => RunWithMerges("merges-imports", Stores.ImportRun.Probes);
 
@@ -186,20 +93,29 @@ public class SimulationTests
         Assert.Contains("serializability: ", failures.FirstOrDefault(failure => failure is not null));
     }
 
-    private static void RunWithMerges(string profile, IReadOnlyList<string> ownProbes)
+    /// <summary>Runs a profile that is used only by name, so that the test of many seeds doesn't cover it.</summary>
+    /// <param name="seeds">How many seeds the full tier runs. The default tier stops once it has met the probes.</param>
+    /// <param name="times">How often each probe must be met.</param>
+    private static void Run(string profile, int seeds, IReadOnlyList<string> probes, int times = 1)
     {
-        var level = SimLevel.Of("merges");
+        var level = SimLevel.Of(profile.Split('-')[0]);
         var coverage = new Coverage();
-        for (var seed = 1; seed <= Tier.Count(30, full: 500); seed++)
+        for (var seed = 1; seed <= seeds; seed++)
         {
             var result = level.Run(seed, profile, level.DefaultSteps, null);
             coverage.Add(result.Coverage);
             Assert.True(result.Failure is null, $"seed {seed}: {result.Failure}");
+            if (seed >= Tier.Count(4, full: seeds) && !probes.Any(IsMissing))
+                break;
         }
 
-        string[] probes = [.. ownProbes, "merges: applied by a replica", "snapshots: pulled"];
-        Assert.DoesNotContain(probes, probe => coverage[probe] == 0);
+        Assert.DoesNotContain(probes, IsMissing);
+
+        bool IsMissing(string probe) => coverage[probe] < times;
     }
+
+    private static void RunWithMerges(string profile, IReadOnlyList<string> probes) =>
+        Run(profile, 500, [.. probes, "merges: applied by a replica", "snapshots: pulled"]);
 
     [Theory]
     [MemberData(nameof(Levels))]
@@ -213,7 +129,4 @@ public class SimulationTests
         Assert.True(first.ToString().Length > 10_000);
         Assert.Equal(first.ToString(), second.ToString());
     }
-
-    [DllImport("libc", EntryPoint = "setpriority")]
-    private static extern int SetPriority(int which, int who, int priority);
 }

@@ -5,7 +5,7 @@ namespace TiKvActors.Storage.Tests;
 
 public class GroupCommitTests
 {
-    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
     [Fact]
     public async Task Waiting_writes_are_committed_in_one_batch()

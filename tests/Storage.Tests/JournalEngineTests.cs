@@ -147,7 +147,7 @@ public sealed class JournalEngineTests : IDisposable
         await Append("a", 1);
         _store.FailPoints.Set(FailPoints.JournalCommit, () => throw new IOException("no space left"));
         await Assert.ThrowsAsync<EngineFailedException>(() => Append("a", 2));
-        var failure = await _store.Engines.Journal.Failed.WaitAsync(TimeSpan.FromSeconds(20));
+        var failure = await _store.Engines.Journal.Failed.WaitAsync(TimeSpan.FromSeconds(60));
         Assert.Contains("no space left", failure.Message);
         _store.FailPoints.Clear(FailPoints.JournalCommit);
         await Assert.ThrowsAsync<EngineFailedException>(() => Append("b", 1));

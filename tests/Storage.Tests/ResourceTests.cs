@@ -63,9 +63,10 @@ public sealed class ResourceTests
     }
 
     /// <summary>A link to itself makes opening the file fail, as a lack of descriptors or of disk space does.</summary>
-    [UnixFact]
+    [Fact]
     public void Lock_file_that_cannot_be_opened_is_not_blamed_on_another_process()
     {
+        Needs.Unix("symbolic links");
         using var directory = new TemporaryDirectory();
         File.CreateSymbolicLink(directory.File("LOCK"), "LOCK");
         Assert.Throws<StorageException>(() => StoreEngines.Open(directory.Path));

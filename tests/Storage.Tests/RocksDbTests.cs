@@ -91,9 +91,10 @@ public sealed class RocksDbTests : IDisposable
         Assert.Equal([0xFF, 0xFF], Data.Db.Get(Keys.ApplyState(1), Data.Handle(ColumnFamily.Raft)));
     }
 
-    [UnixFact]
+    [Fact]
     public void Errors_have_the_text_of_RocksDB()
     {
+        Needs.Unix("the wording of its errors");
         var error = Assert.Throws<RocksDbException>(() =>
             RocksDb.Open(new DbOptions(), Path.Combine(_store.Directory, "raft"))
         );
@@ -201,9 +202,10 @@ public sealed class RocksDbTests : IDisposable
         Assert.Equal("bccb", keys);
     }
 
-    [UnixFact]
+    [Fact]
     public void Finalizers_do_not_close_a_database()
     {
+        Needs.Unix("deleting open files");
         var path = Path.Combine(_store.Directory, "abandoned");
         OpenAndAbandon(path);
         RunFinalizers();

@@ -44,10 +44,10 @@ public sealed class StoreEnginesTests : IDisposable
     }
 
     [Fact]
+    [System.Runtime.Versioning.UnsupportedOSPlatform("windows")]
     public void Other_users_cannot_enter_the_directories()
     {
-        if (OperatingSystem.IsWindows())
-            return;
+        Needs.Unix("file modes");
         _store.Reopen();
         const UnixFileMode mode = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
         var directories = new[]
@@ -227,9 +227,10 @@ public sealed class StoreEnginesTests : IDisposable
         Assert.Contains("3 of cluster 77", error.Message);
     }
 
-    [UnixFact]
+    [Fact]
     public void Directory_whose_pid_file_cannot_be_written_is_refused_and_not_left_locked()
     {
+        Needs.Unix("symbolic links");
         _store.Reopen();
         _store.Close();
         var pid = Path.Combine(_store.Directory, "pid");

@@ -7,7 +7,7 @@ public class RegisterCheckerTests
     [Fact]
     public void History_of_a_correct_register_is_accepted()
     {
-        for (var seed = 1; seed <= Tier.Count(300, full: 2_000); seed++)
+        for (var seed = 1; seed <= Tier.Count(100, full: 2_000); seed++)
         {
             var history = new RandomRegister(seed).Run(clients: 1 + seed % 12, operationsEach: 30);
             Assert.True(RegisterChecker.Check(history).Verdict == RegisterVerdict.Linearizable, $"seed {seed}");

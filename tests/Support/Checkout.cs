@@ -19,5 +19,6 @@ internal static class Checkout
             .Where(file =>
                 !file.Split(Path.DirectorySeparatorChar)
                     .Any(part => part is "bin" or "obj" or "artifacts" or "node_modules" || part[0] == '.')
-            );
+            )
+            .Select(file => file.Replace(Path.DirectorySeparatorChar, '/'));
 }

@@ -285,6 +285,7 @@ public sealed class ConsoleBrowserTests
     [Fact]
     public async Task Console_is_loaded_by_its_first_request_and_obeys_its_settings()
     {
+        Needs.Linux("/proc");
         await using var playground = await StartAsync(
             "--stores 1 --set tikv.management.allow-changes=off --set tikv.management.data=off --set "
                 + "tikv.allowed-hosts=[db]"

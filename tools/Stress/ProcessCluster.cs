@@ -111,10 +111,13 @@ internal sealed class ProcessCluster : IAsyncDisposable
     }
 
     /// <summary>Makes .NET, and so each node, plan as in a container of 1.5 GiB, from its next start on.</summary>
-    public void LimitMemory()
+    public void LimitMemory() => AddEnvironment([new("DOTNET_GCTotalPhysicalMemory", "0x60000000")]);
+
+    /// <summary>Gives each node more variables, from its next start on.</summary>
+    public void AddEnvironment(IReadOnlyCollection<KeyValuePair<string, string>> variables)
     {
         foreach (var node in _nodes)
-            node.Environment = new Dictionary<string, string> { ["DOTNET_GCTotalPhysicalMemory"] = "0x60000000" };
+            node.Environment = variables.UnionBy(node.Environment ?? variables, v => v.Key).ToDictionary();
     }
 
     public ProcessUsage ReadUsage() => new(_nodes.Where(n => n.IsRunning).Select(n => n.ProcessId!.Value));

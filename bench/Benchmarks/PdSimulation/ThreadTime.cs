@@ -6,7 +6,8 @@ namespace TiKvActors.Benchmarks.PdSimulation;
 /// <summary>Reads the CPU time of the calling thread. Other programs on the machine hardly change it.</summary>
 internal static class ThreadTime
 {
-    private const int ThreadClock = 3;
+    /// <summary>CLOCK_THREAD_CPUTIME_ID.</summary>
+    private static readonly int _threadClock = OperatingSystem.IsMacOS() ? 16 : 3;
 
     private struct Time
     {
@@ -14,9 +15,9 @@ internal static class ThreadTime
         public long Nanoseconds;
     }
 
-    /// <summary>Returns the elapsed time on systems other than Linux.</summary>
+    /// <summary>Returns the elapsed time on Windows, which counts CPU time in steps of 16 ms.</summary>
     public static TimeSpan Now() =>
-        !OperatingSystem.IsLinux() || GetTime(ThreadClock, out var time) != 0
+        OperatingSystem.IsWindows() || GetTime(_threadClock, out var time) != 0
             ? Stopwatch.GetElapsedTime(0)
             : new TimeSpan(time.Seconds * TimeSpan.TicksPerSecond + time.Nanoseconds / TimeSpan.NanosecondsPerTick);
 

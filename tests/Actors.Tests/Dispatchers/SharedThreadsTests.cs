@@ -114,7 +114,7 @@ public sealed class SharedThreadsTests
             SharedThreads.SendAsGuest(system, Send, response.Task);
             var (isGuest, value) = await response.Task;
             Assert.Null(value);
-            await rest.Task.WaitAsync(TimeSpan.FromSeconds(30));
+            await rest.Task.WaitAsync(TimeSpan.FromSeconds(60));
             return isGuest;
 
             void Send()

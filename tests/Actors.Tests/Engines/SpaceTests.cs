@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Text;
 using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Client;
@@ -30,15 +31,13 @@ public sealed class SpaceTests
     {
         await using var cluster = await TestCluster.StartAsync(config: Config);
         await using var tikv = await ActorClient.ConnectAsync($"127.0.0.1:{cluster.Node(1).Port}");
-        var random = new Random(1);
         for (var i = 0; i < Keys; i++)
         {
-            var value = new byte[ValueBytes];
-            random.NextBytes(value);
+            var value = RandomNumberGenerator.GetBytes(ValueBytes);
             if (how == "collection")
                 await CommitAsync(tikv, transaction => transaction.PutAsync(Key(i), value));
             else
-                await tikv.Raw.PutAsync(Key(i), value, how == "expiry" ? TimeSpan.FromSeconds(1) : null);
+                await tikv.Raw.PutAsync(Key(i), value);
         }
 
         await Eventually.TrueAsync(
@@ -51,6 +50,8 @@ public sealed class SpaceTests
 
         if (how == "range")
             await tikv.Raw.DeleteRangeAsync(Key(0), Key(Keys));
+        for (var i = 0; how == "expiry" && i < Keys; i++)
+            await tikv.Raw.PutAsync(Key(i), RandomNumberGenerator.GetBytes(ValueBytes), TimeSpan.FromSeconds(5));
         for (var i = 0; how == "keys" && i < Keys; i++)
             await tikv.Raw.DeleteAsync(Key(i));
         if (how == "collection")

@@ -112,7 +112,7 @@ internal sealed class TestNode(int number, int port, string directory, string ex
                       }
                     }
                     tikv {
-                      data-directory = "{{directory}}"
+                      data-directory = "{{directory.Replace('\\', '/')}}"
                       pd {
                         # Most tests begin with one region.
                         split-keyspaces = off

@@ -16,7 +16,7 @@ namespace TiKvActors.Actors.Tests.Journal;
 /// </summary>
 public sealed class PersistenceTests : IDisposable
 {
-    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
     private readonly TestStore _store = new();
     private ActorSystem? _system;

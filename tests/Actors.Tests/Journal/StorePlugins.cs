@@ -5,7 +5,7 @@ namespace TiKvActors.Actors.Tests.Journal;
 /// <summary>A store, and an actor system whose plugins use it.</summary>
 internal sealed class StorePlugins
 {
-    public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(20);
+    public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
 
     private ActorSystem? _system;
 

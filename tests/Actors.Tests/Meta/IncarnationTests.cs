@@ -13,7 +13,7 @@ namespace TiKvActors.Actors.Tests.Meta;
 /// </summary>
 public sealed class IncarnationTests : IAsyncLifetime
 {
-    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
     private readonly TestCluster _group = new();
 

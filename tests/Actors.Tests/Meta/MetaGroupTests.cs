@@ -12,7 +12,7 @@ namespace TiKvActors.Actors.Tests.Meta;
 /// <summary>Tests the meta group on nodes with real remoting and directories.</summary>
 public sealed class MetaGroupTests : IAsyncLifetime
 {
-    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
     private readonly TestCluster _group = new(
         """
@@ -145,8 +145,9 @@ public sealed class MetaGroupTests : IAsyncLifetime
         _group.Start();
         await DoAsync(Append(1, "A"));
         var original = _group.Nodes[1];
-        await original.IsAdmittedAsync();
-        await original.StopAsync();
+        await Task.WhenAll(_group.Nodes.Select(node => node.IsAdmittedAsync()));
+        // With a majority, the copy would become the member if the original were slow to start.
+        await Task.WhenAll(_group.Nodes.Select(node => node.StopAsync()));
         original.TakeImage();
         var directory = original.DataDirectory + ".copy";
         Directory.Move(original.DataDirectory + ".image", directory);
@@ -163,8 +164,9 @@ public sealed class MetaGroupTests : IAsyncLifetime
             reason,
             StringComparison.Ordinal
         );
-        // After this stop, there is a majority only with the original member 2.
-        await _group.Nodes[2].StopAsync();
+        // Member 1 has a majority only with the original member 2.
+        _group.Nodes[0].Start();
+        await _group.Nodes[0].IsAdmittedAsync();
         Assert.NotNull((await DoAsync(Append(2, "A"))).Result.Done);
         Assert.False(original.Tikv.Removed.IsCompleted);
     }

@@ -303,7 +303,7 @@ public sealed class RequestTests(ThreeNodes shared)
         var receiver = Client.System.ActorOf(Props.Create(() => new Collector(responses.Writer)));
         Client.Selection(leader.Node, "kv").Tell(batch, receiver);
         var answered = new List<ulong>();
-        using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(30));
+        using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(60));
         while (answered.Count < 100)
         {
             var response = Assert.IsType<BatchCommandsResponse>(await responses.Reader.ReadAsync(timeout.Token));

@@ -86,7 +86,7 @@ public sealed class HostilePortTests
             else
                 socket.Shutdown(SocketShutdown.Send);
             if (kind % 2 == 1)
-                await socket.ReceiveAsync(new byte[100]).WaitAsync(TimeSpan.FromSeconds(30));
+                await socket.ReceiveAsync(new byte[100]).WaitAsync(TimeSpan.FromSeconds(60));
         }
         catch (SocketException)
         {

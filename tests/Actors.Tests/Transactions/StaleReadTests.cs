@@ -18,7 +18,7 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared)
 {
     private const string Config = "tikv.store.safe-ts-interval = 50ms";
 
-    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
     private static readonly TxnKeySpace Keys = new(APIVersion.V2, KeyspaceId.Default);
 
     private readonly byte[] _key = Encoding.UTF8.GetBytes(shared.NewPrefix() + "k");

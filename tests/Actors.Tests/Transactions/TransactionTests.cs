@@ -17,7 +17,7 @@ namespace TiKvActors.Actors.Tests.Transactions;
 [Collection(nameof(ThreeNodes))]
 public sealed class TransactionTests(ThreeNodes shared)
 {
-    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
     private readonly string _prefix = shared.NewPrefix();
     private TestCluster _cluster = shared.Cluster;

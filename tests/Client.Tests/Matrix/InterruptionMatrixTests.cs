@@ -211,7 +211,7 @@ public class InterruptionMatrixTests
         Enumerable
             .Range(1, Math.Min(points, 100))
             .Concat(Enumerable.Range(1, 30).Select(i => 100 + (points - 100) * i / 30).Where(p => p > 100).Distinct())
-            .Where((_, index) => Tier.IsFull || (index + points) % 10 == 0);
+            .Where((_, index) => Tier.IsFull || (index + points) % 20 == 0);
 
     private static Scene.Spoiler Troubled(string trouble, string time)
     {

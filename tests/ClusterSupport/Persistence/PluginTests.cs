@@ -14,7 +14,7 @@ namespace TiKvActors.ClusterSupport.Persistence;
 /// </summary>
 public abstract class PluginTests : IAsyncLifetime
 {
-    protected static readonly TimeSpan Timeout = TimeSpan.FromSeconds(20);
+    protected static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
 
     /// <summary>One message of each kind that actors of this project persist.</summary>
     public static TheoryData<string> Payloads => [.. Samples.Keys];

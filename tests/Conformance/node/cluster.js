@@ -10,7 +10,7 @@ const { Tikv } = load('tikvpb.proto').tikvpb;
 const insecure = grpc.credentials.createInsecure();
 const unlimited = { 'grpc.max_receive_message_length': -1, 'grpc.max_send_message_length': -1 };
 // Connects to any PD node, and to the next one when the connection is lost.
-const pd = new PD(`ipv4:${settings.pds.join(',')}`, insecure, unlimited);
+const pd = new PD(`ipv4:${settings.pds.join(',')}`, insecure, { ...unlimited, 'grpc.enable_http_proxy': 0 }); // no_proxy can't match a list
 const clients = new Map();
 const store = address => {
   if (!clients.has(address)) clients.set(address, new Tikv(address, insecure, unlimited));

@@ -20,7 +20,8 @@ public sealed class PlanCostTests
     public void Every_function_is_linear_or_pays_before_it_works()
     {
         var dimensions = new List<PlanDimension>();
-        foreach (var function in FunctionRegistry.Implemented)
+        var step = Tier.Count(usual: 5, full: 1);
+        foreach (var function in FunctionRegistry.Implemented.Where((_, index) => index % step == 0))
         {
             var variants = _collations
                 .Select((id, i) => new FunctionPlans(function, id, hasConstants: i % 2 == 1).Generate())

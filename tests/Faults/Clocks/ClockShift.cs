@@ -16,7 +16,7 @@ internal sealed class ClockShift(string file)
     public IReadOnlyDictionary<string, string> Start()
     {
         Set(TimeSpan.Zero);
-        return new Dictionary<string, string> { ["LD_PRELOAD"] = _library.Value, ["CLOCKSHIFT"] = file };
+        return new Dictionary<string, string>(Gcc.Preload(_library.Value)) { ["CLOCKSHIFT"] = file };
     }
 
     /// <param name="ahead">How far the clock is ahead of the machine's, in whole seconds.</param>

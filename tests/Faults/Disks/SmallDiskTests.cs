@@ -36,7 +36,11 @@ public sealed class SmallDiskTests(ITestOutputHelper print) : IAsyncLifetime
             """
         );
         Directory.CreateSymbolicLink(_root.File("node-2"), _disk.Path);
-        _cluster = new ServerCluster(3, print) { Root = _root.Path, Settings = $"--config {_root.File("small.conf")}" };
+        _cluster = new ServerCluster(3, print)
+        {
+            Root = _root.Path,
+            Settings = $"--config \"{_root.File("small.conf")}\"",
+        };
         await _cluster.StartAsync(0, 1, 2);
         _client = await _cluster.ConnectAsync();
         var small = (await _client.Admin.Stores.ListAsync()).Single(store => store.Address == _cluster.StoreOf(2)).Id;
@@ -85,7 +89,7 @@ public sealed class SmallDiskTests(ITestOutputHelper print) : IAsyncLifetime
     public async Task Follower_catches_up_after_another_program_has_filled_and_freed_its_disk()
     {
         var ballast = Path.Combine(_disk.Path, "ballast");
-        await Programs.RunAsync("sh", "-c", $"! cat /dev/zero > {ballast}");
+        await Programs.RunAsync("sh", "-c", $"! cat /dev/zero > '{ballast}'");
         await PutRowsAsync(count: 200);
 
         File.Delete(ballast);

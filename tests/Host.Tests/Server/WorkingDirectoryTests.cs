@@ -13,6 +13,7 @@ public sealed class WorkingDirectoryTests : IDisposable
     [Trait("Tier", "Full")]
     public async Task Server_ignores_a_RocksDB_library_in_its_working_directory()
     {
+        Needs.Linux("/proc");
         File.Copy(
             Path.Combine(RuntimeEnvironment.GetRuntimeDirectory(), "libSystem.Native.so"),
             _directory.File("librocksdb-jemalloc.so")

@@ -119,7 +119,7 @@ public class ExactBytesTests(SharedPlayground cluster)
     [Fact]
     public async Task Only_spaces_and_tabs_separate_words()
     {
-        Assert.Equal(0, (await ShellAsync("printf 'put blank a\\u00a0\\n' | tkv txn run -")).ExitCode);
+        Assert.Equal(0, (await ShellAsync("printf 'put blank a\\xc2\\xa0\\n' | tkv txn run -")).ExitCode);
         Assert.Equal((0, "a\\xC2\\xA0\n", ""), await ShellAsync("tkv txn get blank"));
     }
 
@@ -133,8 +133,10 @@ public class ExactBytesTests(SharedPlayground cluster)
         Assert.Contains("not UTF-8", error, StringComparison.Ordinal);
     }
 
-    private Task<(int ExitCode, string Output, string Error)> ShellAsync(string script) =>
-        Programs.TryAsync(
+    private Task<(int ExitCode, string Output, string Error)> ShellAsync(string script)
+    {
+        Needs.Linux("/proc and bash");
+        return Programs.TryAsync(
             "env",
             $"TKV_ENDPOINT={cluster.Endpoint}",
             "LC_ALL=C.UTF-8",
@@ -142,4 +144,5 @@ public class ExactBytesTests(SharedPlayground cluster)
             "-c",
             $"tkv() {{ dotnet '{TkvProcess.Program}' \"$@\"; }}\n{script}"
         );
+    }
 }

@@ -180,8 +180,9 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
             {
                 place(node);
                 node.Settings = $$"""
-                    tikv.tls { certificate-file = "{{tls.CertificateFile}}", key-file = "{{tls.KeyFile}}" }
-                    tikv.tls.ca-file = "{{tls.CaFile}}"
+                    tikv.tls.certificate-file = "{{tls.CertificateFile!.Replace('\\', '/')}}"
+                    tikv.tls.key-file = "{{tls.KeyFile!.Replace('\\', '/')}}"
+                    tikv.tls.ca-file = "{{tls.CaFile!.Replace('\\', '/')}}"
                     """;
             })
         );

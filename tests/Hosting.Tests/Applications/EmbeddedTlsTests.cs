@@ -204,8 +204,9 @@ public sealed class EmbeddedTlsTests : IDisposable
     {
         var tls = Issue(_authority, name, host);
         return $$"""
-            tikv.tls { certificate-file = "{{tls.CertificateFile}}", key-file = "{{tls.KeyFile}}" }
-            tikv.tls.ca-file = "{{tls.CaFile}}"
+            tikv.tls.certificate-file = "{{tls.CertificateFile!.Replace('\\', '/')}}"
+            tikv.tls.key-file = "{{tls.KeyFile!.Replace('\\', '/')}}"
+            tikv.tls.ca-file = "{{tls.CaFile!.Replace('\\', '/')}}"
             """;
     }
 

@@ -72,7 +72,7 @@ public sealed class AccessClusterTests
         await cluster.Playground.TerminateAsync();
         var directory = cluster.FileOf("store-2");
         var offset = cluster.Playground.PortOffset + 1;
-        await using var reset = new TkvProcess($"ctl unsafe reset-pd --yes --data {directory}");
+        await using var reset = new TkvProcess($"ctl unsafe reset-pd --yes --data \"{directory}\"");
         Assert.True(await reset.ExitAsync() == 0, reset.Output);
         var tls = string.Join(
             ' ',
@@ -80,7 +80,7 @@ public sealed class AccessClusterTests
         );
 
         await using var server = new TkvProcess(
-            $"server --data {directory} --port-offset {offset} --role pd,store {tls}"
+            $"server --data \"{directory}\" --port-offset {offset} --role pd,store {tls}"
         );
         await server.ReadyAsync();
 

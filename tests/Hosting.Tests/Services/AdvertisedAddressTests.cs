@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Akka.Configuration;
 using Grpc.Net.Client;
 using TiKvActors.Client;
@@ -17,7 +18,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
 
     private readonly TemporaryDirectory _data = new();
     private readonly int _offset = Ports.FreeOffset();
-    private readonly Dictionary<int, TikvNode> _nodes = [];
+    private readonly ConcurrentDictionary<int, TikvNode> _nodes = [];
     private readonly List<StoreTcpProxy> _relays = [];
 
     public Task InitializeAsync() => Task.CompletedTask;

@@ -66,6 +66,7 @@ public sealed partial class CommandSyntaxTests
         // The script ./tkv reads the options of these commands itself.
         if (words[0] is "pack" or "test")
         {
+            Needs.Unix("bash");
             var help = Programs.Run([Path.Combine(Checkout.Root, "tkv"), words[0], "--help"]);
             return words
                 .Where(word => word.StartsWith("--") && word != "--help" && !help.Contains(word))

@@ -50,8 +50,11 @@ internal sealed partial class Shell : IDisposable
 
     public void Dispose() => _directory.Dispose();
 
-    private TkvProcess Launch(string line) =>
-        new(["bash", "-c", string.Join('\n', ["chmod +x tkv", .. _preamble, Replace(line)])], _directory.Path);
+    private TkvProcess Launch(string line)
+    {
+        Needs.Unix("bash");
+        return new(["bash", "-c", string.Join('\n', ["chmod +x tkv", .. _preamble, Replace(line)])], _directory.Path);
+    }
 
     private string Replace(string line) =>
         Replacements.Aggregate(line, (text, pair) => text.Replace(pair.Key, pair.Value));

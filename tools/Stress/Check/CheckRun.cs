@@ -70,6 +70,8 @@ internal static class CheckRun
         if (options.Faults.Any(kind => kind is FaultKind.PowerLoss or FaultKind.SlowDisk) && Gcc.Unavailable is null)
             cluster.SimulateDisks(Path.Combine(directory, "disks"));
         var processes = cluster.Processes;
+        if (options.IsCampaign)
+            processes.AddEnvironment(LargeServer.Environment);
         processes.Tls = security?.AdministratorTls;
         await processes.StartAsync(cancellation);
         if (security is not null)

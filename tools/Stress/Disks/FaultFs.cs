@@ -40,9 +40,8 @@ internal sealed class FaultFs : IDisposable
     private string State => Path.Combine(_folder.FullName, "state");
 
     public IReadOnlyDictionary<string, string> Environment =>
-        new Dictionary<string, string>
+        new Dictionary<string, string>(Gcc.Preload(_programs.Value.Library))
         {
-            ["LD_PRELOAD"] = _programs.Value.Library,
             ["FAULTFS_ROOT"] = Root,
             ["FAULTFS_STATE"] = State,
         };

@@ -32,6 +32,13 @@ internal static class Gcc
         return name;
     }
 
+    /// <summary>Returns the variables that preload a library. LD_PRELOAD can't hold a path with a space.</summary>
+    public static Dictionary<string, string> Preload(string library)
+    {
+        var searched = $"{Path.GetDirectoryName(library)}:{Environment.GetEnvironmentVariable("LD_LIBRARY_PATH")}";
+        return new() { ["LD_PRELOAD"] = Path.GetFileName(library), ["LD_LIBRARY_PATH"] = searched.TrimEnd(':') };
+    }
+
     private static bool HasGcc() =>
         (Environment.GetEnvironmentVariable("PATH") ?? "")
             .Split(':')

@@ -39,6 +39,8 @@
 #include <unistd.h>
 
 static char root[PATH_MAX], state[PATH_MAX];
+/* The root as the process names it, which may be through a symbolic link. */
+static char root_alias[PATH_MAX];
 
 static void die(const char *what, const char *path)
 {
@@ -143,8 +145,9 @@ static int active;
 /* The path below the root, or null if it is elsewhere. */
 static const char *below(const char *path)
 {
-    size_t length = strlen(root);
-    if (!active || strncmp(path, root, length)) return NULL;
+    const char *name = strncmp(path, root, strlen(root)) ? root_alias : root;
+    size_t length = strlen(name);
+    if (!active || strncmp(path, name, length)) return NULL;
     return path[length] == '/' ? path + length + 1 : path[length] ? NULL : "";
 }
 
@@ -617,6 +620,7 @@ __attribute__((constructor(102))) static void start(void)
     const char *root_given = getenv("FAULTFS_ROOT"), *state_given = getenv("FAULTFS_STATE");
     if (!root_given || !state_given) return;
     if (!realpath(root_given, root)) die("cannot find", root_given);
+    format(root_alias, "%s", root_given);
     if (!realpath(state_given, state)) die("cannot find", state_given);
     real_mkdir(format(path, "%s/img", state), 0755);
     real_mkdir(format(path, "%s/dirs", state), 0755);

@@ -35,7 +35,10 @@ internal sealed class SoakRun(string directory, Action<string> messages)
         messages("starting three nodes");
         await using var cluster = await ProcessCluster.StartAsync(_options, messages, cancellation);
         await using var client = await cluster.ConnectAsync(new TikvClientOptions(), cancellation);
-        using var console = new HttpClient { BaseAddress = ManagementOf(cluster.Nodes[0]) };
+        using var console = new HttpClient(new SocketsHttpHandler { UseProxy = false })
+        {
+            BaseAddress = ManagementOf(cluster.Nodes[0]),
+        };
         messages($"the console is at {console.BaseAddress}");
         var task = new LogBackupTask
         {

@@ -1,0 +1,32 @@
+using System.Diagnostics;
+using System.Reflection;
+
+namespace TiKvActors.Support;
+
+/// <summary>
+/// Skips the rest of a test that can't run here. A helper that calls these methods skips all tests that use it.
+/// </summary>
+internal static class Needs
+{
+    /// <param name="feature">What the other systems lack, such as "/proc".</param>
+    public static void Linux(string feature) => SkipUnless(OperatingSystem.IsLinux(), $"needs Linux, for {feature}");
+
+    /// <param name="feature">What Windows lacks, such as "signals".</param>
+    public static void Unix(string feature) =>
+        SkipUnless(!OperatingSystem.IsWindows(), $"needs Linux or macOS, for {feature}");
+
+    /// <summary>Skips a test in a Debug build, which allocates more and keeps objects alive for longer.</summary>
+    public static void OptimizedCode() =>
+        SkipUnless(
+            typeof(Needs).Assembly.GetCustomAttribute<DebuggableAttribute>() is not { IsJITOptimizerDisabled: true },
+            "needs a Release build"
+        );
+
+    private static void SkipUnless(bool isMet, string reason)
+    {
+        if (!isMet)
+            throw new UnmetException(reason);
+    }
+
+    internal sealed class UnmetException(string reason) : Exception(reason);
+}
