@@ -39,8 +39,26 @@ jobs:
       - name: Run the full tier
         run: sudo --preserve-env env "PATH=$PATH" ./tkv test --full --fail-on-skip --filter 'FullyQualifiedName!~Tidb.TidbTests.'
 
+  upgrade:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-dotnet@v4
+        with:
+          dotnet-version: 10.0.x
+      # Without an earlier tag, the previous release is the commit of 1.0.0-rc.1.
+      - name: Upgrade a cluster from the previous release
+        run: |
+          previous=$(git describe --tags --abbrev=0 --match 'v*' HEAD^ || echo a0eda00e)
+          ./tkv stress upgrade --from "$previous"
+          ./tkv stress upgrade --from "$previous" --workload txn --tls
+
   publish:
-    needs: test
+    needs: [test, upgrade]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     permissions:

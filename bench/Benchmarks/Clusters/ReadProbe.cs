@@ -34,7 +34,7 @@ internal sealed class ReadProbe : IDisposable
         CancellationToken cancellation
     )
     {
-        var process = ChildProcess.Start(typeof(ReadProbe).Assembly, [CommandName, endpoints]);
+        var process = ChildProcess.Start(typeof(ReadProbe).Assembly.Location, [CommandName, endpoints]);
         process.ErrorDataReceived += (_, line) =>
         {
             if (line.Data is not null)

@@ -42,7 +42,7 @@ internal static class RemotingCommand
 
     private static async Task SendAsync(int messages)
     {
-        using var receiver = ChildProcess.Start(typeof(RemotingCommand).Assembly, [Receiver]);
+        using var receiver = ChildProcess.Start(typeof(RemotingCommand).Assembly.Location, [Receiver]);
         var there = Address.Parse((await receiver.StandardOutput.ReadLineAsync())!);
         using var here = Start("Here");
         var sink = await here.ActorSelection(new RootActorPath(there) / "user" / "sink")

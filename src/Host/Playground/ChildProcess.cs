@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Reflection;
 
 namespace TiKvActors.Host.Playground;
 
@@ -19,17 +18,17 @@ internal static class ChildProcess
 
     /// <summary>Starts a .NET program, with the executable of this process if that can run it.</summary>
     public static Process Start(
-        Assembly assembly,
+        string assemblyFile,
         IEnumerable<string> arguments,
         IEnumerable<KeyValuePair<string, string>>? environment = null
     )
     {
         var executable = Environment.ProcessPath ?? "dotnet";
         var name = Path.GetFileNameWithoutExtension(executable);
-        if (name == Path.GetFileNameWithoutExtension(assembly.Location))
+        if (name == Path.GetFileNameWithoutExtension(assemblyFile))
             return Start(new ProcessStartInfo(executable, arguments), environment);
         var dotnet = name == "dotnet" ? executable : "dotnet";
-        return Start(new ProcessStartInfo(dotnet, [assembly.Location, .. arguments]), environment);
+        return Start(new ProcessStartInfo(dotnet, [assemblyFile, .. arguments]), environment);
     }
 
     /// <summary>Sends a Unix signal, such as TERM.</summary>

@@ -46,6 +46,9 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
     /// <summary>Variables that the process gets at its next start, in addition to those of this process.</summary>
     public IReadOnlyDictionary<string, string>? Environment { get; set; }
 
+    /// <summary>The assembly that the process runs at its next start. The upgrade check sets an earlier one.</summary>
+    public string Program { get; set; } = typeof(NodeProcess).Assembly.Location;
+
     /// <returns>Completes when the engines are open.</returns>
     /// <exception cref="CommandException">The process ended instead; the message is what it printed.</exception>
     public async Task StartAsync()
@@ -57,11 +60,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
             if (IsRunning)
                 return;
             var before = _child;
-            _child = new Child(
-                number,
-                ChildProcess.Start(typeof(NodeProcess).Assembly, Arguments(), Environment),
-                messages
-            );
+            _child = new Child(number, ChildProcess.Start(Program, Arguments(), Environment), messages);
             before?.Dispose();
             await _child.AnswerAsync();
         }

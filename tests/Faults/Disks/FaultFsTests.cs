@@ -225,7 +225,7 @@ public sealed class FaultFsTests
     }
 
     private static Process Start(FaultFs fs, IEnumerable<string> steps) =>
-        ChildProcess.Start(typeof(Probe).Assembly, ["probe", fs.Root, .. steps], fs.Environment);
+        ChildProcess.Start(typeof(Probe).Assembly.Location, ["probe", fs.Root, .. steps], fs.Environment);
 
     private static async Task<string> ErrorsAsync(Process probe, string? said) =>
         said == "done" ? "" : await probe.StandardError.ReadToEndAsync();

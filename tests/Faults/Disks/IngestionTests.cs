@@ -64,7 +64,7 @@ public sealed class IngestionTests(ITestOutputHelper output)
         {
             using var fs = new FaultFs();
             using var probe = ChildProcess.Start(
-                typeof(Probe).Assembly,
+                typeof(Probe).Assembly.Location,
                 ["probe", fs.Root, steps, $"{stopAt}"],
                 fs.Environment
             );

@@ -11,7 +11,8 @@ using Xunit.Abstractions;
 namespace TiKvActors.Faults.Upgrades;
 
 /// <summary>
-/// Tests the procedures of docs/operating/upgrades.md, from this release to a <see cref="SimulatedRelease"/>.
+/// Tests how the cluster version is held, raised and enforced, with a <see cref="SimulatedRelease"/>. Whether two real
+/// builds work together is the subject of <c>tkv stress upgrade</c>.
 /// </summary>
 [Trait("Tier", "Full")]
 [Collection(nameof(Environment.ExitCode))]

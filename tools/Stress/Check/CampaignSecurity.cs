@@ -6,7 +6,7 @@ using TiKvActors.Host.Playground;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Gives a campaign TLS and access control. This process is an administrator, and the client processes are a user with
+/// Gives a check TLS and access control. This process is an administrator, and the client processes are a user with
 /// one keyspace.
 /// </summary>
 internal sealed class CampaignSecurity

@@ -1,5 +1,6 @@
 using TiKvActors.Host.Playground;
 using TiKvActors.Protocol;
+using TiKvActors.Stress.Upgrades;
 
 namespace TiKvActors.Stress.Check;
 
@@ -21,6 +22,14 @@ internal sealed record CheckOptions
 
     /// <summary>Whether the check is a <see cref="CampaignRun"/>.</summary>
     public bool IsCampaign { get; init; }
+
+    /// <summary>Whether the cluster has TLS and access control.</summary>
+    public bool IsSecure { get; init; }
+
+    /// <summary>
+    /// Makes the check an <see cref="UpgradeRun"/>. The nodes begin with this build, and client process 1 stays on it.
+    /// </summary>
+    public EarlierBuild? UpgradeFrom { get; init; }
 
     /// <summary>
     /// How long no fault terminates the process of <see cref="SparedStore"/>. Afterwards all stores can lose power

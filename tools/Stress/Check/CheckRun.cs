@@ -4,6 +4,7 @@ using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using TiKvActors.Stress.Disks;
+using TiKvActors.Stress.Upgrades;
 
 namespace TiKvActors.Stress.Check;
 
@@ -53,7 +54,7 @@ internal static class CheckRun
         await using var log = TextWriter.Synchronized(
             new StreamWriter(Path.Combine(directory, "stores.log")) { AutoFlush = true }
         );
-        var security = options.IsCampaign ? new CampaignSecurity(directory) : null;
+        var security = options.IsSecure ? new CampaignSecurity(directory) : null;
         using var clients = new ClientProcesses(options, directory, security?.Folder, message);
         var data = Path.Combine(directory, "data");
         var layout = options.Sites is { } sites
@@ -62,7 +63,7 @@ internal static class CheckRun
         await using var cluster = new RelayedCluster(
             layout with
             {
-                Settings = security is null ? [] : [.. CampaignRun.Settings, .. security.Settings],
+                Settings = [.. options.IsCampaign ? CampaignRun.Settings : [], .. security?.Settings ?? []],
             },
             () => clients.Parties,
             line => log.Write(line + "\n")
@@ -73,6 +74,9 @@ internal static class CheckRun
         if (options.IsCampaign)
             processes.AddEnvironment(LargeServer.Environment);
         processes.Tls = security?.AdministratorTls;
+        if (options.UpgradeFrom is { } earlier)
+            foreach (var node in processes.Nodes)
+                node.Program = earlier.Tkv;
         await processes.StartAsync(cancellation);
         if (security is not null)
             await CampaignSecurity.EnableAsync(processes, cancellation);
@@ -100,10 +104,13 @@ internal static class CheckRun
         await using var immediate = new CheckWatcher(processes, watch);
         await using var ordered = watch.Raw ? null : new CheckWatcher(processes, watch with { Ordered = true });
         await using var campaign = options.IsCampaign ? new CampaignRun(cluster, options, directory, message) : null;
+        await using var upgrade = options.UpgradeFrom is null
+            ? null
+            : new UpgradeRun(processes, clients, options, nemesis.Log, directory, message);
         await clients.StartAsync(processes.Endpoints, cluster.Routes);
         var began = HistoryWriter.Now;
         var running = Task.WhenEach(
-            nemesis.RunAsync(cancellation),
+            upgrade?.RunAsync(cancellation) ?? nemesis.RunAsync(cancellation),
             campaign?.RunAsync(cancellation) ?? Task.Delay(options.Duration, cancellation)
         );
         await await Task.WhenAny(AllOrFirstFailureAsync(running), clients.EndAsync());

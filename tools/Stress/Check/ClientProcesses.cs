@@ -24,7 +24,7 @@ internal sealed class ClientProcesses(
     /// <param name="Id">
     /// The process id, kept here because a disposed <see cref="System.Diagnostics.Process"/> can't tell it.
     /// </param>
-    private sealed record Running(Process Process, int Id);
+    private sealed record Running(Process Process, int Id, string Name);
 
     private readonly ConcurrentDictionary<int, Running> _running = new();
     private readonly ConcurrentDictionary<int, int> _starts = new();
@@ -37,6 +37,9 @@ internal sealed class ClientProcesses(
     /// <summary>The running processes by process id. Thread-safe.</summary>
     public IReadOnlyDictionary<int, NetworkEndpoint> Parties =>
         _running.ToDictionary(p => p.Value.Id, p => NetworkEndpoint.Client(p.Key));
+
+    /// <summary>The names that the running processes have in the history.</summary>
+    public IEnumerable<string> Names => _running.Values.Select(p => p.Name);
 
     /// <exception cref="CommandException">
     /// A process has exited on its own. Until that happens, the task doesn't complete.
@@ -83,8 +86,9 @@ internal sealed class ClientProcesses(
         var clients = (options.Clients + number - 1) / options.Processes;
         var seed = unchecked(options.Seed * 31 + number + (life - 1) * 1_000);
         string Text(int value) => value.ToString(CultureInfo.InvariantCulture);
+        var earlier = number == 1 ? options.UpgradeFrom : null;
         var process = ChildProcess.Start(
-            typeof(ClientProcesses).Assembly,
+            earlier?.Stress ?? typeof(ClientProcesses).Assembly.Location,
             [
                 "check-client",
                 "--endpoint",
@@ -115,7 +119,7 @@ internal sealed class ClientProcesses(
                 messages($"client process {name}: {text}");
         };
         process.BeginErrorReadLine();
-        _running[number] = new Running(process, process.Id);
+        _running[number] = new Running(process, process.Id, name);
         _ = WatchAsync(number, process, name);
     }
 
@@ -138,7 +142,7 @@ internal sealed class ClientProcesses(
 
     public void Dispose()
     {
-        foreach (var (process, _) in _running.Values)
+        foreach (var (process, _, _) in _running.Values)
         {
             if (!process.HasExited)
                 process.Kill();

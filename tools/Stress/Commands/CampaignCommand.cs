@@ -48,6 +48,7 @@ internal static class CampaignCommand
                 var options = new CheckOptions
                 {
                     IsCampaign = true,
+                    IsSecure = true,
                     Duration = TimeSpan.FromMinutes(parsed.GetValue(minutes)),
                     Clients = 4,
                     Processes = 2,

@@ -195,10 +195,10 @@ internal static class CheckCommand
             HelpName = "N",
         };
 
-    private static KeyKind KindOf(string? workload) =>
+    public static KeyKind KindOf(string? workload) =>
         workload == CheckOptions.NameOf(KeyKind.Transactional) ? KeyKind.Transactional : KeyKind.Raw;
 
-    private static Option<string> Workload()
+    public static Option<string> Workload()
     {
         var workload = new Option<string>("--workload")
         {

@@ -19,6 +19,7 @@ internal static class StressCommands
                 CheckCommand.Create(),
                 CampaignCommand.Create(),
                 SoakCommand.Create(),
+                UpgradeCommand.Create(),
             },
             CheckCommand.CreateClient(),
         };
