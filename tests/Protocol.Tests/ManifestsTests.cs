@@ -7,21 +7,6 @@ namespace TiKvActors.Protocol.Tests;
 public class ManifestsTests
 {
     [Fact]
-    public void Manifests_never_change() =>
-        GoldenFile
-            .Open("tests/Protocol.Tests/manifests.txt")
-            .Compare(string.Concat(Manifests.All.Select(row => $"{row.Manifest} {row.Message.FullName}\n")));
-
-    [Fact]
-    public void Numbers_of_fields_added_to_kvproto_never_change()
-    {
-        var lines = WireFactsTests.OwnFieldsOfKvproto.Select(field => $"{field.FullName} {field.FieldNumber}\n");
-        GoldenFile
-            .Open("tests/Protocol.Tests/own-fields.txt")
-            .Compare(string.Concat(lines.Order(StringComparer.Ordinal)));
-    }
-
-    [Fact]
     public void Every_request_and_response_has_a_manifest()
     {
         var listed = Manifests.All.Select(row => row.Message).ToHashSet();

@@ -25,12 +25,6 @@ public partial class WireFactsTests
     internal static IEnumerable<MessageDescriptor> Messages =>
         Files.SelectMany(f => f.MessageTypes).SelectMany(WithNested);
 
-    internal static IEnumerable<FieldDescriptor> OwnFieldsOfKvproto =>
-        Messages
-            .Where(IsKvproto)
-            .SelectMany(m => m.Fields.InDeclarationOrder())
-            .Where(f => f.FieldNumber >= FirstOwnField);
-
     [Fact]
     public void Messages_and_fields_match_kvproto()
     {

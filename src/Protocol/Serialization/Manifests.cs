@@ -9,8 +9,7 @@ namespace TiKvActors.Protocol.Serialization;
 
 /// <summary>
 /// The manifests of all messages that are sent or persisted on their own. They never change, because journals contain
-/// them and nodes of different versions exchange them. Add a new message with a manifest that was never used, also to
-/// tests/Protocol.Tests/manifests.txt.
+/// them and nodes of different versions exchange them. Add a new message with a manifest that was never used.
 /// </summary>
 internal static class Manifests
 {

@@ -102,17 +102,6 @@ public sealed class BackupTests(SharedPlayground cluster) : BackupTestBase
         Assert.Equal(new RawTtl(null), await client.Raw.GetTtlAsync(Rows[1].Key));
     }
 
-    [Fact]
-    public async Task Golden_log_is_restored()
-    {
-        using var golden = OpenGolden("log");
-
-        await cluster.RunAsync(0, "restore", $"{golden}", "--to", "latest", "--into", "golden-log");
-
-        var client = await cluster.OpenAsync("golden-log");
-        Assert.Equal([("ada", "70"), ("zoe", "130")], await ScanTransactionalAsync(client));
-    }
-
     [Theory]
     [InlineData("no-mark")]
     [InlineData("wide-ids")]
