@@ -34,6 +34,7 @@
     - href: operating/monitoring.md
     - href: operating/troubleshooting.md
     - href: operating/recovery.md
+    - href: operating/import.md
     - href: operating/backup.md
     - href: operating/backup-schedules.md
     - href: operating/log-backup.md

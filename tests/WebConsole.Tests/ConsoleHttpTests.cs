@@ -196,6 +196,17 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
         await client.Raw.DeleteAsync("  ");
     }
 
+    [Fact]
+    public async Task Data_page_shows_the_other_kind_of_keys_or_links_to_it()
+    {
+        await cluster.RunAsync(0, "txn", "put", "only-txn", "its-value");
+        await cluster.RunAsync(0, "raw", "put", "only-raw", "v");
+        Assert.Contains("its-value", await _http.GetStringAsync("/data?prefix=only-txn"));
+        Assert.Contains("Show the transactional keys", await _http.GetStringAsync("/data?prefix=only-txn&kind=raw"));
+        Assert.Contains("Show the raw keys", await _http.GetStringAsync("/data?prefix=only-raw&kind=transactional"));
+        Assert.Contains("no raw keys that match.", await _http.GetStringAsync("/data?prefix=only-none"));
+    }
+
     private static async Task<string> StateAsync(TikvClient client) =>
         string.Join(
             '\n',

@@ -60,10 +60,14 @@ internal static class Tkv
             args,
             new ParserConfiguration { EnablePosixBundling = false, ResponseFileTokenReplacer = null }
         );
-        if (parsed.Errors.Count > 0)
+        // An unknown option shifts the arguments after it, so other errors would mislead.
+        string[] errors = UnknownOptions.FindError(parsed, args) is { } unknown
+            ? [unknown]
+            : [.. parsed.Errors.Select(error => NumberOptions.DescribeError(error) ?? error.Message)];
+        if (errors.Length > 0)
         {
-            foreach (var error in parsed.Errors)
-                io.Error.Write($"tkv: {NumberOptions.DescribeError(error) ?? error.Message}\n");
+            foreach (var error in errors)
+                io.Error.Write($"tkv: {error}\n");
             io.Error.Write($"tkv: '{CommandHelp.Path(parsed.CommandResult.Command)} --help' shows the usage\n");
             return ExitCode.BadUsage;
         }

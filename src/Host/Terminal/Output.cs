@@ -9,7 +9,7 @@ namespace TiKvActors.Host.Terminal;
 /// </summary>
 internal sealed class Output(TextWriter results, TextWriter messages, bool json)
 {
-    private static readonly JsonWriterOptions _jsonOptions = new()
+    public static readonly JsonWriterOptions JsonOptions = new()
     {
         Encoder = System.Text.Encodings.Web.JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
     };
@@ -37,7 +37,7 @@ internal sealed class Output(TextWriter results, TextWriter messages, bool json)
     public void JsonLine(Action<Utf8JsonWriter> write)
     {
         using var buffer = new MemoryStream();
-        using (var writer = new Utf8JsonWriter(buffer, _jsonOptions))
+        using (var writer = new Utf8JsonWriter(buffer, JsonOptions))
             write(writer);
         results.Write(System.Text.Encoding.UTF8.GetString(buffer.GetBuffer(), 0, (int)buffer.Length) + "\n");
     }

@@ -2,9 +2,9 @@ using TiKvActors.Backup;
 
 namespace TiKvActors.Host.Terminal;
 
-/// <summary>Shows the steps and notices of a backup, restore or bulk load on standard error. Thread-safe.</summary>
-/// <param name="expectedBytes">The size of a step that doesn't know its own.</param>
-internal sealed class TransferProgressPrinter(TextWriter messages, long? expectedBytes = null)
+/// <summary>Shows the steps and notices of a backup, restore or import on standard error. Thread-safe.</summary>
+/// <param name="input">A seekable file, whose position is the progress of a step that doesn't know its size.</param>
+internal sealed class TransferProgressPrinter(TextWriter messages, Stream? input = null)
     : IProgress<TransferProgress>,
         IDisposable
 {
@@ -18,11 +18,12 @@ internal sealed class TransferProgressPrinter(TextWriter messages, long? expecte
             if (_current?.Step != value.Step)
             {
                 _current?.Line.Done();
-                var total = value.TotalBytes > 0 ? value.TotalBytes : expectedBytes;
+                var total = value.TotalBytes > 0 ? value.TotalBytes : input?.Length;
                 _current = (value.Step, new ProgressLine(messages, value.Step, total, !Console.IsErrorRedirected));
             }
 
-            _current!.Value.Line.Report(value.Keys, value.Bytes);
+            var bytes = value.TotalBytes > 0 || input is null ? value.Bytes : input.Position;
+            _current!.Value.Line.Report(value.Keys, bytes);
         }
     }
 

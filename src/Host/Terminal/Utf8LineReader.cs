@@ -30,13 +30,7 @@ internal sealed class Utf8LineReader(Stream stream, bool typed = false) : TextRe
             ? new Utf8LineReader(Console.OpenStandardInput(), typed: !Console.IsInputRedirected)
             : new Utf8LineReader(File.OpenRead(path));
 
-    /// <summary>The length of the whole file in bytes; null for a stream whose length isn't known.</summary>
-    public long? Length => _bytes.BaseStream.CanSeek ? _bytes.BaseStream.Length : null;
-
     public override string? ReadLine() => Take(_bytes.ReadLine());
-
-    public override async ValueTask<string?> ReadLineAsync(CancellationToken cancellationToken) =>
-        Take(await _bytes.ReadLineAsync(cancellationToken));
 
     /// <summary>Not supported: this reader returns only whole lines.</summary>
     public override int Read() => throw new NotSupportedException();

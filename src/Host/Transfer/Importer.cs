@@ -3,84 +3,68 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Transfer;
 
 /// <summary>
-/// Reads lines and stores them in batches, several at a time. If two lines have the same key, the later one wins:
+/// Stores rows in batches, several at a time. If two rows have the same key, the later one wins:
 /// before a key is stored again, the importer waits for its earlier batch.
 /// </summary>
 /// <remarks>
 /// Everything up to <see cref="ImportedLines"/> is acknowledged. Puts are idempotent, so an interrupted import can
 /// continue from there.
 /// </remarks>
-/// <param name="hex">Whether keys and values in the lines are hexadecimal.</param>
-internal sealed class Importer(Importer.Put put, Action<long, long> progress, bool hex = false, bool allowsTtl = true)
+internal sealed class Importer(Importer.Put put, Action<long, long> progress)
 {
     public const int BatchKeys = 256;
     public const int BatchBytes = 512 * 1024;
     public const int BatchesInFlight = 8;
 
-    private readonly Queue<(Task Done, long LastLine, List<KeyValueLine> Lines)> _inFlight = new();
+    private readonly Queue<(Task Done, Batch Batch)> _inFlight = new();
     private readonly HashSet<byte[]> _keysInFlight = new(KeyEquality.Instance);
-    private List<KeyValueLine> _batch = [];
-    private int _batchBytes;
+    private Batch _batch = new();
+    private long _bytes;
 
-    public delegate Task Put(IReadOnlyList<KeyValueLine> lines, CancellationToken cancellation);
+    public delegate Task Put(IReadOnlyCollection<KeyValueLine> lines, CancellationToken cancellation);
 
-    /// <summary>The number of lines from the start of the file that are certainly stored.</summary>
+    /// <summary>The line up to which all rows are certainly stored; 0 before the first.</summary>
     public long ImportedLines { get; private set; }
 
-    public long Keys { get; private set; }
+    /// <summary>The number of those rows.</summary>
+    public long Rows { get; private set; }
 
-    public long Bytes { get; private set; }
+    /// <summary>Whether later rows may be stored too.</summary>
+    public bool HasRowsInFlight => _inFlight.Count > 0;
 
-    /// <param name="firstLine">The first line to import, counted from 1; the ones before it are skipped.</param>
-    /// <exception cref="CommandException">A line is malformed; all lines before it are stored.</exception>
-    public async Task RunAsync(TextReader input, long firstLine, CancellationToken cancellation)
+    /// <exception cref="CommandException">A row is malformed; all rows before it are stored.</exception>
+    public async Task RunAsync(IAsyncEnumerable<ImportRow> rows, CancellationToken cancellation)
     {
-        var line = 0L;
         try
         {
-            // A read from a terminal can't be cancelled, so only the wait for it is.
-            while (await input.ReadLineAsync(cancellation).AsTask().WaitAsync(cancellation) is { } text)
+            await foreach (var row in rows.WithCancellation(cancellation))
             {
-                line++;
-                if (line < firstLine)
-                    ImportedLines = line;
-                else if (text.Length > 0)
-                    await AddAsync(KeyValueLine.Read(text, line, hex, allowsTtl), line, cancellation);
-                if (_batch.Count >= BatchKeys || _batchBytes >= BatchBytes)
-                    await SendAsync(line, cancellation);
+                if (_keysInFlight.Contains(row.Pair.Key))
+                    await DrainAsync(0);
+                _batch.Add(row);
+                if (_batch.Rows >= BatchKeys || _batch.Bytes >= BatchBytes)
+                    await SendAsync(cancellation);
             }
         }
         catch (CommandException)
         {
-            await SendAsync(line - 1, cancellation);
+            await SendAsync(cancellation);
             await DrainAsync(0);
             throw;
         }
 
-        await SendAsync(line, cancellation);
+        await SendAsync(cancellation);
         await DrainAsync(0);
     }
 
-    private async Task AddAsync(KeyValueLine parsed, long line, CancellationToken cancellation)
+    private async Task SendAsync(CancellationToken cancellation)
     {
-        if (!_keysInFlight.Add(parsed.Key))
-        {
-            await SendAsync(line - 1, cancellation);
-            await DrainAsync(0);
-            _keysInFlight.Add(parsed.Key);
-        }
-
-        _batch.Add(parsed);
-        _batchBytes += parsed.Key.Length + parsed.Value.Length;
-    }
-
-    private async Task SendAsync(long lastLine, CancellationToken cancellation)
-    {
+        if (_batch.Rows == 0)
+            return;
         await DrainAsync(BatchesInFlight - 1);
-        var lines = _batch;
-        _batch = [];
-        _batchBytes = 0;
-        _inFlight.Enqueue((lines.Count == 0 ? Task.CompletedTask : put(lines, cancellation), lastLine, lines));
+        _keysInFlight.UnionWith(_batch.Pairs.Keys);
+        _inFlight.Enqueue((put(_batch.Pairs.Values, cancellation), _batch));
+        _batch = new Batch();
     }
 
     /// <summary>Waits, oldest first, until at most this many batches are in progress.</summary>
@@ -88,18 +72,33 @@ internal sealed class Importer(Importer.Put put, Action<long, long> progress, bo
     {
         while (_inFlight.Count > remaining)
         {
-            var (done, lastLine, lines) = _inFlight.Peek();
+            var (done, batch) = _inFlight.Peek();
             await done;
             _inFlight.Dequeue();
-            foreach (var line in lines)
-            {
-                _keysInFlight.Remove(line.Key);
-                Bytes += line.Key.Length + line.Value.Length + 2;
-            }
+            _keysInFlight.ExceptWith(batch.Pairs.Keys);
+            _bytes += batch.Bytes;
+            Rows += batch.Rows;
+            ImportedLines = batch.LastLine;
+            progress(Rows, _bytes);
+        }
+    }
 
-            Keys += lines.Count;
-            ImportedLines = lastLine;
-            progress(Keys, Bytes);
+    private sealed class Batch
+    {
+        public Dictionary<byte[], KeyValueLine> Pairs { get; } = new(KeyEquality.Instance);
+
+        public int Rows { get; private set; }
+
+        public int Bytes { get; private set; }
+
+        public long LastLine { get; private set; }
+
+        public void Add(ImportRow row)
+        {
+            Pairs[row.Pair.Key] = row.Pair;
+            Rows++;
+            Bytes += row.Pair.Key.Length + row.Pair.Value.Length;
+            LastLine = row.LastLine;
         }
     }
 

@@ -1,5 +1,4 @@
 using System.Globalization;
-using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 
@@ -36,25 +35,6 @@ internal readonly record struct KeyValueLine(byte[] Key, byte[] Value, TimeSpan?
         return hex
             ? new KeyValueLine(Convert.FromHexString(key), Convert.FromHexString(value), ttl)
             : new KeyValueLine(KeyText.Parse(key), KeyText.Parse(value), ttl);
-    }
-
-    /// <summary>Parses and checks a line of a file.</summary>
-    /// <exception cref="CommandException">The line cannot be stored. The message has its number.</exception>
-    public static KeyValueLine Read(string text, long number, bool hex, bool allowsTtl)
-    {
-        try
-        {
-            var line = Parse(text, hex);
-            if (RequestLimits.CheckEntry(line.Key, line.Value.Length) is { } invalid)
-                throw new FormatException(invalid);
-            if (line.Ttl is not null && !allowsTtl)
-                throw new FormatException("transactional keys have no time to live");
-            return line;
-        }
-        catch (FormatException e)
-        {
-            throw new CommandException(ExitCode.Failed, $"line {number}: {e.Message}");
-        }
     }
 
     public string Format(bool hex = false)

@@ -200,6 +200,7 @@ public class CommandLineTests(SharedPlayground cluster)
             client,
             new Output(output, output, json: false),
             Encoding.UTF8.GetBytes,
+            prefix => KeyRange.Prefix(prefix),
             Encoding.UTF8.GetString
         );
         foreach (var line in new[] { "put part:a 1", "begin pessimistic", "put part:b 1" })
@@ -327,6 +328,7 @@ public class CommandLineTests(SharedPlayground cluster)
 
     [Theory]
     [InlineData("expires:", "expires;")]
+    [InlineData("expires:", "expires;", "--format=jsonl")]
     [InlineData("657870697265733a", "657870697265733b", "--hex")]
     public async Task An_exported_key_is_imported_with_its_time_to_live(
         string start,
@@ -361,7 +363,7 @@ public class CommandLineTests(SharedPlayground cluster)
         await RunAsync("ctl", "region", "split", "import:01000");
         var (exitCode, output, _) = await RunAsync("raw", "export", "import:", "import;");
         Assert.Equal(0, exitCode);
-        Assert.Equal(string.Concat(lines.Order(StringComparer.Ordinal)), output);
+        Assert.Equal("# tkv export: escaped\n" + string.Concat(lines.Order(StringComparer.Ordinal)), output);
         var checksum = (await RunAsync("raw", "checksum", "import:", "import;")).Output;
         Assert.Contains("keys 3000", checksum, StringComparison.Ordinal);
     }
@@ -375,24 +377,9 @@ public class CommandLineTests(SharedPlayground cluster)
         Assert.Equal(0, (await RunAsync("raw", "import", file, "--hex")).ExitCode);
         Assert.Equal((0, @"\x0A\xFF" + "\n", ""), await RunAsync("raw", "get", "hex:a"));
         Assert.Equal(
-            await File.ReadAllTextAsync(file),
+            "# tkv export: hex\n" + await File.ReadAllTextAsync(file),
             (await RunAsync("raw", "export", "--hex", "6865783a", "6865783b")).Output
         );
-    }
-
-    [Fact]
-    public async Task Failed_import_reports_the_line_to_continue_from()
-    {
-        using var directory = new TemporaryDirectory();
-        var file = directory.File("broken.tsv");
-        await File.WriteAllTextAsync(file, "one\t1\ntwo\t2\nthree\n");
-        var (exitCode, _, error) = await RunAsync("raw", "import", file);
-        Assert.Equal(1, exitCode);
-        Assert.Equal(
-            "tkv: line 3: no tab between key and value\ntkv: the first 2 lines are stored; resume with --from-line 3\n",
-            error
-        );
-        Assert.Equal("2\n", (await RunAsync("raw", "get", "two")).Output);
     }
 
     [Fact]

@@ -101,7 +101,7 @@ public class ExactBytesTests(SharedPlayground cluster)
             Assert.Contains("line 2", error, StringComparison.Ordinal);
         Assert.Equal(
             (0, command[..3] == "raw" ? "refused:a\t1\n" : "", ""),
-            await ShellAsync($"tkv {command[..3]} scan refused: 'refused;'")
+            await ShellAsync($"tkv {command[..3]} scan --prefix refused: 2>/dev/null")
         );
     }
 

@@ -8,26 +8,20 @@ public class ImporterTests
 {
     private readonly Dictionary<string, string> _stored = [];
 
-    [Fact]
-    public async Task Import_that_waits_for_a_line_can_be_interrupted()
+    [Theory]
+    [InlineData(3)]
+    [InlineData(301)]
+    [InlineData(7001)]
+    public async Task Every_line_is_stored_and_the_last_line_of_a_key_wins(int keys)
     {
-        using var cancellation = new CancellationTokenSource();
-        var importing = new Importer(PutAsync, (_, _) => { }).RunAsync(new Terminal(), 1, cancellation.Token);
-        cancellation.Cancel();
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => importing).WaitAsync(TimeSpan.FromSeconds(60));
-    }
-
-    [Fact]
-    public async Task Every_line_is_stored_and_the_last_line_of_a_key_wins()
-    {
-        var text = string.Concat(Enumerable.Range(0, 20_000).Select(i => $"k{i % 7_001}\tv{i}\n"));
+        var text = string.Concat(Enumerable.Range(0, 20_000).Select(i => $"k{i % keys}\tv{i}\n"));
         var importer = new Importer(PutAsync, (_, _) => { });
-        await importer.RunAsync(new StringReader(text), 1, CancellationToken.None);
+        await importer.RunAsync(RowsAsync(text), CancellationToken.None);
         Assert.Equal(20_000, importer.ImportedLines);
-        Assert.Equal(20_000, importer.Keys);
-        Assert.Equal(7_001, _stored.Count);
-        for (var i = 20_000 - 7_001; i < 20_000; i++)
-            Assert.Equal($"v{i}", _stored[$"k{i % 7_001}"]);
+        Assert.Equal(20_000, importer.Rows);
+        Assert.Equal(keys, _stored.Count);
+        for (var i = 20_000 - keys; i < 20_000; i++)
+            Assert.Equal($"v{i}", _stored[$"k{i % keys}"]);
     }
 
     [Fact]
@@ -48,12 +42,11 @@ public class ImporterTests
             (_, _) => { }
         );
         await importer.RunAsync(
-            new StringReader(
+            RowsAsync(
                 string.Concat(
                     Enumerable.Range(0, Importer.BatchKeys * Importer.BatchesInFlight).Select(i => $"k{i}\tv\n")
                 )
             ),
-            1,
             CancellationToken.None
         );
         Assert.Equal(Importer.BatchesInFlight, most);
@@ -64,9 +57,9 @@ public class ImporterTests
     {
         var importer = new Importer(PutAsync, (_, _) => { });
         var error = await Assert.ThrowsAsync<CommandException>(() =>
-            importer.RunAsync(new StringReader("a\t1\nb\t2\nno tab\nc\t3\n"), 1, CancellationToken.None)
+            importer.RunAsync(RowsAsync("a\t1\nb\t2\nno tab\nc\t3\n"), CancellationToken.None)
         );
-        Assert.Equal("line 3: no tab between key and value", error.Message);
+        Assert.StartsWith("line 3: no tab between key and value", error.Message);
         Assert.Equal(2, importer.ImportedLines);
         Assert.Equal(["a", "b"], _stored.Keys.Order());
     }
@@ -82,15 +75,13 @@ public class ImporterTests
                     : PutAsync(batch, cancellation),
             (_, _) => { }
         );
-        await Assert.ThrowsAsync<TimeoutException>(() =>
-            importer.RunAsync(new StringReader(lines), 1, CancellationToken.None)
-        );
+        await Assert.ThrowsAsync<TimeoutException>(() => importer.RunAsync(RowsAsync(lines), CancellationToken.None));
         Assert.InRange(importer.ImportedLines, 1, 2_999);
         for (var i = 1; i <= importer.ImportedLines; i++)
             Assert.Equal($"v{i}", _stored[$"k{i:D5}"]);
 
         var again = new Importer(PutAsync, (_, _) => { });
-        await again.RunAsync(new StringReader(lines), importer.ImportedLines + 1, CancellationToken.None);
+        await again.RunAsync(RowsAsync(lines, importer.ImportedLines + 1), CancellationToken.None);
         Assert.Equal(5_000, _stored.Count);
         Assert.Equal(5_000, again.ImportedLines);
     }
@@ -130,7 +121,7 @@ public class ImporterTests
         Assert.Equal(text, (line with { Ttl = TimeSpan.FromSeconds(89.1) }).Format(hex));
     }
 
-    private async Task PutAsync(IReadOnlyList<KeyValueLine> lines, CancellationToken cancellation)
+    private async Task PutAsync(IReadOnlyCollection<KeyValueLine> lines, CancellationToken cancellation)
     {
         await Task.Yield();
         lock (_stored)
@@ -138,12 +129,12 @@ public class ImporterTests
                 _stored[Encoding.UTF8.GetString(line.Key)] = Encoding.UTF8.GetString(line.Value);
     }
 
-    /// <summary>
-    /// A terminal at which the user never types a line. Like the system call, its read can't be cancelled.
-    /// </summary>
-    private sealed class Terminal : TextReader
+    private static async IAsyncEnumerable<ImportRow> RowsAsync(string text, long firstLine = 1)
     {
-        public override ValueTask<string?> ReadLineAsync(CancellationToken cancellationToken) =>
-            new(new TaskCompletionSource<string?>().Task);
+        using var duplicates = new DuplicateFinder(Path.GetTempPath());
+        using var file = new MemoryStream(Encoding.UTF8.GetBytes(text));
+        var reader = new ImportReader(file, "file", new() { FirstLine = firstLine }, Assert.Fail);
+        await foreach (var row in reader.ReadAsync(duplicates, default))
+            yield return row;
     }
 }

@@ -36,7 +36,7 @@ public sealed class BackupExampleTests : IAsyncLifetime
         _shell.Replacements["LOCATION"] = "./backups";
         _shell.Replacements[" [NAME]"] = "";
 
-        var first = page.Section("Backup, restore and bulk load").Lines;
+        var first = page.Section("Backup and restore").Lines;
         var restore = page.Section("Restore").Lines;
         await _shell.RunAsync(first[0]);
         foreach (var line in new[] { first[1], restore[0] })
@@ -64,10 +64,12 @@ public sealed class BackupExampleTests : IAsyncLifetime
         Assert.Contains("user:1\tAda", await _shell.RunAsync(page.Section("Undo a mistake").Lines));
         Assert.Equal("Ada", await GetAsync("user:1"));
 
-        await File.WriteAllTextAsync(_shell.FileOf("keys.tsv"), "fig\t90\n");
-        await _shell.RunAsync(page.Section("Bulk load").Lines);
-        Assert.Equal("90", await client.Raw.GetStringAsync("fig"));
-        Assert.Equal("fig\t90\nuser:1\tAda\n", await File.ReadAllTextAsync(_shell.FileOf("keys.tsv")));
+        await File.WriteAllTextAsync(_shell.FileOf("users.csv"), "id\n2\n");
+        await _shell.RunAsync(Page.Read("docs/operating/import.md").Lines);
+        Assert.Equal(
+            ["""{"key":"user:1","valueText":"Ada"}""", """{"key":"user:2","value":{"id":"2"}}"""],
+            await File.ReadAllLinesAsync(_shell.FileOf("users.jsonl"))
+        );
     }
 
     [Fact]

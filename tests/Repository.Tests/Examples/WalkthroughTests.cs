@@ -27,6 +27,10 @@ public sealed class WalkthroughTests : IDisposable
         Assert.Matches(@"(?s)^Ada\n.*user:1\s+Ada\s+user:2\s+Grace\n.*1$", await _shell.RunAsync(write.Lines));
         Assert.Contains("no such key", await _shell.RunAsync(3, write.Span("raw get a")));
         Assert.Contains("playground", await _shell.RunAsync(write.Span("--help")));
+        Assert.Contains(
+            """{"key":"airport:ZRH","value":{"code":"ZRH","name":"Zürich"}}""",
+            await _shell.RunAsync(page.Section("Import a file").Lines)
+        );
 
         await TypeAsync(stop.Span("stop 1"), "node 1 is stopped");
         await _shell.RunAsync(stop.Lines);

@@ -10,8 +10,10 @@ namespace TiKvActors.Backup.Imports;
 /// An external merge sort: writes sorted runs to a temporary file, and merges them. Of rows with the same key, the last
 /// one that was added wins. Not thread-safe; blocks on disk I/O.
 /// </summary>
-internal sealed class RowSorter(string folder, int runBytes = 60 << 20) : IDisposable
+internal sealed class RowSorter(string folder, int runBytes = RowSorter.DefaultRunBytes) : IDisposable
 {
+    public const int DefaultRunBytes = 60 << 20;
+
     /// <summary>
     /// A run consists of blocks of about this size, each after its length. The merge keeps one block of each run.
     /// </summary>

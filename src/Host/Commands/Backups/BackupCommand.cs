@@ -117,6 +117,11 @@ internal sealed class BackupCommand
             Description = "Only keys below this one, in one keyspace",
             HelpName = "KEY",
         };
+        var prefix = new Option<string?>("--prefix")
+        {
+            Description = "Only keys that begin with PREFIX, in one keyspace",
+            HelpName = "PREFIX",
+        };
         var command = new Command(
             "create",
             "Back up the cluster, a keyspace or a range\n\n"
@@ -130,6 +135,7 @@ internal sealed class BackupCommand
             _flags.Keyspace,
             start,
             end,
+            prefix,
             _flags.Only,
             _flags.Via,
             _flags.Rate,
@@ -138,12 +144,21 @@ internal sealed class BackupCommand
         };
         return WithAction(command, async (parsed, location, display, cancellation) =>
         {
+            var range = (parsed.GetValue(prefix), parsed.GetValue(start), parsed.GetValue(end)) switch
+            {
+                (null, var from, var to) => new KeyRange(
+                    _keys.Parse(parsed, start.Name, from ?? ""),
+                    _keys.Parse(parsed, end.Name, to ?? "")
+                ),
+                (var text, null, null) => _keys.ParsePrefix(parsed, text),
+                _ => throw new CommandException(ExitCode.BadUsage, "give either --start and --end, or --prefix"),
+            };
             var options = new BackupOptions
             {
                 Name = parsed.GetValue(name),
                 Keyspace = parsed.GetValue(_flags.Keyspace),
-                Start = _keys.Parse(parsed, start.Name, parsed.GetValue(start) ?? ""),
-                End = _keys.Parse(parsed, end.Name, parsed.GetValue(end) ?? ""),
+                Start = range.Start,
+                End = range.End,
                 Kinds = _flags.ReadKinds(parsed),
                 Route = _flags.ReadRoute(parsed),
                 Key = _flags.ReadKey(parsed),

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using TiKvActors.Client;
 using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Host.Commands.Common;
@@ -29,13 +30,15 @@ internal sealed class KeyNotation
 
     public bool IsHex(ParseResult parsed) => parsed.GetValue(_hex);
 
+    public bool UsesTuples(ParseResult parsed) => parsed.GetValue(_tuples);
+
     public byte[] Parse(ParseResult parsed, string name, string text)
     {
         try
         {
             if (IsHex(parsed))
                 return Convert.FromHexString(text);
-            return parsed.GetValue(_tuples) && text.StartsWith('(') ? TupleText.Parse(text) : KeyText.Parse(text);
+            return UsesTuples(parsed) && text.StartsWith('(') ? TupleText.Parse(text) : KeyText.Parse(text);
         }
         catch (FormatException e)
         {
@@ -47,9 +50,19 @@ internal sealed class KeyNotation
     public byte[] ParseOrEmpty(ParseResult parsed, Argument<string?> argument) =>
         Parse(parsed, argument.Name, parsed.GetValue(argument) ?? "");
 
+    /// <summary>Returns the range of the keys that begin with some bytes, or with the parts of a tuple.</summary>
+    public KeyRange ParsePrefix(ParseResult parsed, string text)
+    {
+        var prefix = Parse(parsed, "--prefix", text);
+        // After a tuple, 0xFF would continue its last string instead of beginning another part.
+        return UsesTuples(parsed) && text.StartsWith('(')
+            ? new KeyRange(prefix, (byte[])[.. prefix, 0xFF])
+            : KeyRange.Prefix(prefix);
+    }
+
     public Terminal.CommandException NotFound(ParseResult parsed, string text)
     {
-        var isTuple = !parsed.GetValue(_tuples) && text.StartsWith(TupleText.Beginning, StringComparison.Ordinal);
+        var isTuple = !UsesTuples(parsed) && text.StartsWith(TupleText.Beginning, StringComparison.Ordinal);
         return new(Terminal.ExitCode.NotFound, $"no such key: {text}{(isTuple ? "; for a tuple, add --tuples" : "")}");
     }
 
@@ -58,7 +71,7 @@ internal sealed class KeyNotation
         if (IsHex(parsed))
             return Convert.ToHexStringLower(bytes);
         var text = KeyText.Escape(bytes);
-        if (!parsed.GetValue(_tuples))
+        if (!UsesTuples(parsed))
             return text;
         // Plain text stays as it is, even if it is a tuple by accident.
         if (text.Contains('\\') && TupleText.TryFormat(bytes) is { } tuple)

@@ -1,10 +1,10 @@
 using System.CommandLine;
-using System.Globalization;
 using TiKvActors.Backup;
 using TiKvActors.Client;
 using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Host.Transfer;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Host.Commands.Data;
@@ -23,23 +23,7 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
 
     private Command Import()
     {
-        var file = new Argument<string>("FILE")
-        {
-            Description =
-                $"File of key<TAB>value{(isTransactional ? "" : "[<TAB>ttl=SECONDS]")} lines in UTF-8, "
-                + "or - for standard input",
-        };
-        var fromLine = new Option<long>("--from-line")
-        {
-            Description = "First line to import, to resume an import that was interrupted",
-            HelpName = "N",
-            DefaultValueFactory = _ => 1,
-        };
-        fromLine.Validators.Add(result =>
-        {
-            if (result.Given<long>() is < 1 and var given)
-                result.AddError($"--from-line {given}: must be at least 1");
-        });
+        var file = new Argument<string>("FILE") { Description = "File to read, or - for standard input" };
         var mode = new Option<string>("--mode")
         {
             Description =
@@ -50,74 +34,103 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
         var temporary = new Option<string?>("--temp-dir")
         {
             Description =
-                "Directory in which a bulk load sorts; it needs space for all keys and values (default: $TMPDIR or "
-                + "/tmp)",
+                "Directory for sorting; it needs space for all keys, and in a bulk load for the values too "
+                + "(default: $TMPDIR or /tmp)",
             HelpName = "DIR",
         };
         var command = new Command(
             "import",
-            "Store every key<TAB>value line of a file\n\n"
-                + "The lines may be in any order; the last line of a key wins. \\xNN stands for any byte."
-                + (
-                    isTransactional
-                        ? ""
-                        : " With a third field, ttl=SECONDS, the key expires that many seconds after the import."
-                )
-                + $"\n\nExample: tkv {Parent} import words.tsv"
+            "Store the rows of a file: CSV, TSV, JSON lines, key<TAB>value lines or an export\n\n"
+                + "With --key-field, each row of CSV, TSV or JSON lines is stored as a JSON object. "
+                + "Lines of key<TAB>value are stored byte for byte. The rows may be in any order. "
+                + "The last row of a key wins, and duplicate keys are reported.\n\n"
+                + $"Example: tkv {Parent} import users.csv --key-field id --prefix user:"
         )
         {
             file,
-            mode,
-            fromLine,
-            temporary,
         };
+        var flags = new ImportFlags(command, keys);
+        command.Add(mode);
+        command.Add(temporary);
         return common.WithClient(command, async (client, parsed, output, cancellation) =>
         {
             var path = parsed.GetRequiredValue(file);
-            var first = parsed.GetValue(fromLine);
+            var options = flags.Read(parsed, isTransactional);
+            var folder = parsed.GetValue(temporary) ?? Path.GetTempPath();
+            await using var input = path == "-" ? Console.OpenStandardInput() : File.OpenRead(path);
             var isAuto = parsed.GetValue(mode) == "auto";
-            long? count = null;
+            // Standard input and pipes have no length, and could not be read again.
+            var suitsBulk = options.FirstLine == 1 && input.CanSeek && input.Length >= MinBulkBytes;
             try
             {
-                // Standard input and pipes have no length, and could not be read again.
-                if (
-                    parsed.GetValue(mode) == "bulk"
-                    || (isAuto && first == 1 && path != "-" && LengthOf(path) >= MinBulkBytes)
-                )
-                    count = await LoadAsync(parsed, client, path, first, parsed.GetValue(temporary), cancellation);
+                PrintSummary(output, await ImportAsync(isAuto ? suitsBulk : parsed.GetValue(mode) == "bulk"));
             }
             catch (TargetNotEmptyException e) when (isAuto)
             {
                 output.Message($"importing by normal writes, because {e.Message}");
+                input.Position = 0;
+                PrintSummary(output, await ImportAsync(isBulk: false));
             }
 
-            count ??= await WriteAsync(parsed, client, path, first, cancellation);
-            if (output.Json)
-                output.JsonObject(json => json.WriteNumber("keys", count.Value));
-            else
-                output.Message(string.Create(CultureInfo.InvariantCulture, $"imported {count} keys"));
+            async Task<ImportSummary> ImportAsync(bool isBulk)
+            {
+                using var display = new TransferProgressPrinter(
+                    parsed.InvocationConfiguration.Error,
+                    input.CanSeek ? input : null
+                );
+                using var duplicates = new DuplicateFinder(folder);
+                var reader = new ImportReader(input, path, options, text => display.Notice($"warning: {text}"));
+                var rows = reader.ReadAsync(duplicates, cancellation);
+                if (isBulk)
+                    await LoadAsync(client, rows, path, folder, display, cancellation);
+                else
+                    await WriteAsync(client, rows, display, cancellation);
+                try
+                {
+                    return duplicates.Summarize(cancellation);
+                }
+                catch (Exception e)
+                {
+                    throw WithOutcome(e, "all rows are stored, but duplicate keys were not counted");
+                }
+            }
         });
     }
 
-    private static long LengthOf(string path) =>
-        File.Exists(path)
-        && (File.ResolveLinkTarget(path, returnFinalTarget: true) ?? new FileInfo(path))
-            is FileInfo { Exists: true } file
-            ? file.Length
-            : 0;
+    private static void PrintSummary(Output output, ImportSummary summary)
+    {
+        if (summary.Duplicates > 0)
+            output.Message($"warning: duplicate keys: later rows replace {summary.Duplicates} of the file's rows");
+        foreach (var (key, line, winningLine) in summary.Examples)
+            output.Message($"  {KeyText.Brief(key)}: line {winningLine} replaces line {line}");
+        if (summary.Duplicates > summary.Examples.Count)
+            output.Message($"  and {summary.Duplicates - summary.Examples.Count} more");
+        if (output.Json)
+            output.JsonObject(json =>
+            {
+                json.WriteNumber("keys", summary.Keys);
+                json.WriteNumber("duplicates", summary.Duplicates);
+            });
+        else
+            output.Message($"imported {summary.Keys} keys");
+    }
 
-    /// <summary>Imports a file by a bulk load, and returns the number of its keys.</summary>
-    private async Task<long> LoadAsync(
-        ParseResult parsed,
+    private static CommandException WithOutcome(Exception failure, string outcome)
+    {
+        var (exitCode, message) = ExitCodeMapper.Describe(failure);
+        return new CommandException(exitCode, $"{message}\ntkv: {outcome}");
+    }
+
+    /// <summary>Imports rows by a bulk load.</summary>
+    private async Task LoadAsync(
         TikvClient client,
+        IAsyncEnumerable<ImportRow> rows,
         string path,
-        long firstLine,
-        string? temporaryFolder,
+        string temporaryFolder,
+        TransferProgressPrinter display,
         CancellationToken cancellation
     )
     {
-        using var input = Utf8LineReader.Open(path);
-        using var display = new TransferProgressPrinter(parsed.InvocationConfiguration.Error, input.Length);
         var options = new BulkLoadOptions
         {
             Transactional = isTransactional,
@@ -128,71 +141,51 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
         };
         try
         {
-            return await client.Imports.LoadAsync(ReadAsync(keys.IsHex(parsed)), options, cancellation);
+            var pairs = rows.Select(row => new RawKeyValue(row.Pair.Key, row.Pair.Value, row.Pair.Ttl));
+            await client.Imports.LoadAsync(pairs, options, cancellation);
         }
         catch (CommandException e)
         {
-            throw new CommandException(e.ExitCode, $"{e.Message}\ntkv: nothing was imported");
-        }
-
-        async IAsyncEnumerable<RawKeyValue> ReadAsync(bool isHex)
-        {
-            for (var number = 1L; await input.NextLineAsync(cancellation) is { } text; number++)
-            {
-                if (number >= firstLine && text.Length > 0)
-                {
-                    var line = KeyValueLine.Read(text, number, isHex, !isTransactional);
-                    yield return new RawKeyValue(line.Key, line.Value, line.Ttl);
-                }
-            }
+            throw WithOutcome(e, "nothing was imported");
         }
     }
 
-    /// <summary>Imports a file by normal writes, and returns the number of its keys.</summary>
-    private async Task<long> WriteAsync(
-        ParseResult parsed,
+    /// <summary>Imports rows by normal writes.</summary>
+    private async Task WriteAsync(
         TikvClient client,
-        string path,
-        long firstLine,
+        IAsyncEnumerable<ImportRow> rows,
+        TransferProgressPrinter display,
         CancellationToken cancellation
     )
     {
-        using var input = Utf8LineReader.Open(path);
-        var progress = new ProgressLine(
-            parsed.InvocationConfiguration.Error,
-            "import",
-            input.Length,
-            !Console.IsErrorRedirected
-        );
-        var importer = new Importer(
-            isTransactional ? CommitAsync : PutAsync,
-            progress.Report,
-            keys.IsHex(parsed),
-            !isTransactional
+        var importer = new Importer(isTransactional ? CommitAsync : PutAsync, (count, bytes) =>
+            display.Report(new TransferProgress("import", count, bytes, TotalBytes: 0))
         );
         try
         {
-            await importer.RunAsync(input, firstLine, cancellation);
-            return importer.Keys;
+            await importer.RunAsync(rows, cancellation);
+        }
+        catch (Exception e) when (importer.Rows == 0)
+        {
+            throw WithOutcome(
+                e,
+                importer.HasRowsInFlight ? "some rows may be stored; run the command again" : "nothing was imported"
+            );
         }
         catch (Exception e)
         {
-            var (exitCode, message) = ExitCodeMapper.Describe(e);
-            throw new CommandException(
-                exitCode,
-                $"{message}\ntkv: the first {importer.ImportedLines} lines are stored; "
-                    + $"resume with --from-line {importer.ImportedLines + 1}"
+            throw WithOutcome(
+                e,
+                $"the rows up to line {importer.ImportedLines} are stored ({importer.Rows} in this run)"
+                    + (importer.HasRowsInFlight ? ", and perhaps some later ones" : "")
+                    + $"; resume with --from-line {importer.ImportedLines + 1}"
             );
         }
-        finally
-        {
-            progress.Done();
-        }
 
-        Task PutAsync(IReadOnlyList<KeyValueLine> lines, CancellationToken token) =>
+        Task PutAsync(IReadOnlyCollection<KeyValueLine> lines, CancellationToken token) =>
             client.Raw.BatchPutAsync([.. lines.Select(l => new RawKeyValue(l.Key, l.Value, l.Ttl))], null, token);
 
-        Task CommitAsync(IReadOnlyList<KeyValueLine> lines, CancellationToken token) =>
+        Task CommitAsync(IReadOnlyCollection<KeyValueLine> lines, CancellationToken token) =>
             client.Transactions.RunAsync(
                 async transaction =>
                 {
@@ -206,7 +199,13 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
 
     private Command Export()
     {
-        var (start, end) = RawCommand.RangeArguments();
+        var format = new Option<string>("--format")
+        {
+            Description =
+                @"escaped: a header, then key<TAB>value with \xNN and \\; "
+                + "jsonl: JSON lines for other programs, in which a JSON value stays JSON",
+            DefaultValueFactory = _ => "escaped",
+        }.AcceptOnlyFromAmong("escaped", "jsonl");
         var at = new Option<string?>("--at")
         {
             Description = $"Time of the snapshot (default: now): {PastTimeParser.Forms}",
@@ -214,24 +213,26 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
         };
         var command = new Command(
             "export",
-            "Print every key of a range as a key<TAB>value line, in key order\n\n"
+            "Print every key of a range with its value, in key order\n\n"
                 + (
                     isTransactional
                         ? "All keys are read from one snapshot."
-                        : "If the key expires, <TAB>ttl=SECONDS follows, with the remaining time to live."
+                        : "A key that expires is printed with its remaining time to live."
                 )
-                + $" 'import' reads this format.\n\nExample: tkv {Parent} export > keys.tsv"
-        )
-        {
-            start,
-            end,
-        };
+                + " 'import' restores the exact bytes from either --format, but doesn't read the output of --json.\n\n"
+                + $"Example: tkv {Parent} export --prefix user: --format jsonl > users.jsonl"
+        );
+        var bounds = new RangeArguments(command, keys);
+        command.Add(format);
         if (isTransactional)
             command.Add(at);
-        return common.WithClient(command, async (client, parsed, _, cancellation) =>
+        return common.WithClient(command, async (client, parsed, console, cancellation) =>
         {
-            var from = keys.ParseOrEmpty(parsed, start);
-            var to = keys.ParseOrEmpty(parsed, end);
+            var range = bounds.Read(parsed);
+            var isJsonLines = parsed.GetValue(format) == "jsonl";
+            var isHex = keys.IsHex(parsed);
+            if (isJsonLines && isHex)
+                throw new CommandException(ExitCode.BadUsage, "--hex is only for the escaped format");
             var progress = new ProgressLine(
                 parsed.InvocationConfiguration.Error,
                 "export",
@@ -241,7 +242,7 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
             // The console doesn't buffer, and a system call for each line would cost more than producing the
             // line.
             using var page = new StringWriter();
-            var output = new Output(page, TextWriter.Null, common.Output(parsed).Json);
+            var output = new Output(page, TextWriter.Null, console.Json);
             long count = 0,
                 bytes = 0;
             using var snapshot = parsed.GetValue(at) switch
@@ -252,8 +253,8 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
                     await PastTimeParser.ParseAsync(at.Name, time, client, cancellation)
                 ),
             };
-            var pairs = snapshot?.ScanAsync(from, to, null, cancellation)
-                ?? client.Raw.ScanAsync(from, to, null, cancellation);
+            var pairs = snapshot?.ScanAsync(range.Start, range.End, null, cancellation)
+                ?? client.Raw.ScanAsync(range.Start, range.End, null, cancellation);
             var lines =
                 isTransactional || client.Admin.ApiVersion == APIVersion.V1
                     ? pairs.Select(pair => new KeyValueLine(pair.Key, pair.Value))
@@ -264,7 +265,9 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
                     );
             await foreach (var line in lines)
             {
-                if (output.Json)
+                if (isJsonLines)
+                    output.JsonObject(json => JsonLines.WriteProperties(json, line));
+                else if (output.Json)
                     RawCommand.PairAsJson(
                         output,
                         keys.Format(parsed, line.Key),
@@ -272,7 +275,12 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
                         line.Ttl
                     );
                 else
-                    output.Line(line.Format(keys.IsHex(parsed)));
+                {
+                    if (count == 0)
+                        output.Line(isHex ? PairParser.HexHeader : PairParser.EscapedHeader);
+                    output.Line(line.Format(isHex));
+                }
+
                 bytes += line.Key.Length + line.Value.Length + 2;
                 progress.Report(++count, bytes);
                 if (page.GetStringBuilder().Length >= PageChars)
@@ -281,6 +289,8 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
 
             Print();
             progress.Done();
+            if (count == 0)
+                await new OtherKindHint(isTransactional).PrintAsync(client, range, "export", console, cancellation);
 
             void Print()
             {

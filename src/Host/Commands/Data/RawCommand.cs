@@ -12,6 +12,7 @@ internal static class RawCommand
 {
     private static readonly CommonOptions _common = new();
     private static readonly KeyNotation _keys = new();
+    private static readonly OtherKindHint _hint = new(isTransactional: false);
 
     public static Command Create()
     {
@@ -48,10 +49,16 @@ internal static class RawCommand
         {
             key,
         };
-        return _common.WithRaw(command, async (client, parsed, output, cancellation) =>
+        return _common.WithExitCode(command, async (client, parsed, output, cancellation) =>
         {
             var keyBytes = Key(parsed, key);
-            var value = await client.GetAsync(keyBytes, cancellation) ?? throw NotFound(parsed, keyBytes);
+            var value = await client.Raw.GetAsync(keyBytes, cancellation);
+            if (value is null)
+            {
+                await _hint.PrintAsync(client, KeyRange.Key(keyBytes), "get", output, cancellation);
+                throw NotFound(parsed, keyBytes);
+            }
+
             if (output.Json)
                 PairAsJson(output, _keys.Format(parsed, keyBytes), _keys.Format(parsed, value));
             else
@@ -101,25 +108,22 @@ internal static class RawCommand
 
     private static Command Scan()
     {
-        var (start, end) = RangeArguments();
         var command = new Command(
             "scan",
-            "Print the keys from START (inclusive) to END (exclusive)\n\n"
+            "Print the keys with a prefix, or from START to END\n\n"
                 + "To copy keys with their times to live, use 'export'.\n\n"
-                + "Example: tkv raw scan user: user:\\xFF --limit 10"
-        )
-        {
-            start,
-            end,
-        };
+                + "Example: tkv raw scan --prefix user: --limit 10"
+        );
+        var bounds = new RangeArguments(command, _keys);
         var flags = new ScanFlags(command, defaultLimit: 100);
-        return _common.WithRaw(command, async (client, parsed, output, cancellation) =>
+        return _common.WithExitCode(command, async (client, parsed, output, cancellation) =>
         {
-            var from = _keys.ParseOrEmpty(parsed, start);
-            var to = _keys.ParseOrEmpty(parsed, end);
+            var range = bounds.Read(parsed);
             var options = flags.Options(parsed);
-            await foreach (var pair in client.ScanAsync(from, to, options, cancellation))
+            var isEmpty = true;
+            await foreach (var pair in client.Raw.ScanAsync(range.Start, range.End, options, cancellation))
             {
+                isEmpty = false;
                 if (output.Json)
                     PairAsJson(
                         output,
@@ -134,36 +138,24 @@ internal static class RawCommand
                     );
             }
 
+            if (isEmpty)
+                await _hint.PrintAsync(client, range, "scan", output, cancellation);
             return ExitCode.Done;
         });
     }
 
     private static Command DeleteRange()
     {
-        var start = new Argument<string>("START");
-        var end = new Argument<string>("END");
-        // The client takes an empty key as an open end of the range. An unset variable in a script would then delete
-        // everything up to there.
-        foreach (var bound in new[] { start, end })
-        {
-            bound.Validators.Add(result =>
-            {
-                if (result.GetValueOrDefault<string>() is "")
-                    result.AddError($"{bound.Name} is empty: delete-range needs both bounds");
-            });
-        }
         var command = new Command(
             "delete-range",
-            "Delete every key from START (inclusive) to END (exclusive); neither may be empty\n\n"
+            "Delete every key with a prefix, or from START to END; none of them may be empty\n\n"
                 + "Example: tkv raw delete-range user:100 user:200"
-        )
-        {
-            start,
-            end,
-        };
+        );
+        var bounds = new RangeArguments(command, _keys, needsBounds: true);
         return _common.WithRaw(command, async (client, parsed, output, cancellation) =>
         {
-            await client.DeleteRangeAsync(Key(parsed, start), Key(parsed, end), cancellation);
+            var range = bounds.Read(parsed);
+            await client.DeleteRangeAsync(range.Start, range.End, cancellation);
             return Done(output);
         });
     }
@@ -254,20 +246,17 @@ internal static class RawCommand
 
     private static Command Checksum()
     {
-        var (start, end) = RangeArguments();
         var command = new Command(
             "checksum",
             "Print the checksum, number and size of the pairs in a range\n\nExample: tkv raw checksum"
-        )
+        );
+        var bounds = new RangeArguments(command, _keys);
+        return _common.WithExitCode(command, async (client, parsed, output, cancellation) =>
         {
-            start,
-            end,
-        };
-        return _common.WithRaw(command, async (client, parsed, output, cancellation) =>
-        {
-            var from = _keys.ParseOrEmpty(parsed, start);
-            var to = _keys.ParseOrEmpty(parsed, end);
-            var sum = await client.ChecksumAsync(from, to, cancellation);
+            var range = bounds.Read(parsed);
+            var sum = await client.Raw.ChecksumAsync(range.Start, range.End, cancellation);
+            if (sum.TotalKeys == 0)
+                await _hint.PrintAsync(client, range, "scan", output, cancellation);
             if (output.Json)
                 output.JsonObject(json =>
                 {
@@ -303,20 +292,6 @@ internal static class RawCommand
 
     private static TimeSpan? Ttl(ParseResult parsed, Option<long?> ttl) =>
         parsed.GetValue(ttl) is { } seconds ? TimeSpan.FromSeconds(seconds) : null;
-
-    internal static (Argument<string?> Start, Argument<string?> End) RangeArguments() =>
-        (
-            new Argument<string?>("START")
-            {
-                Arity = ArgumentArity.ZeroOrOne,
-                Description = "Start of the range, inclusive (default: the first key)",
-            },
-            new Argument<string?>("END")
-            {
-                Arity = ArgumentArity.ZeroOrOne,
-                Description = "End of the range, exclusive (default: after the last key)",
-            }
-        );
 
     private static byte[] Key(ParseResult parsed, Argument<string> argument) =>
         _keys.Parse(parsed, argument.Name, parsed.GetRequiredValue(argument));

@@ -13,6 +13,7 @@ internal static class TxnCliCommand
 {
     private static readonly CommonOptions _common = new();
     private static readonly KeyNotation _keys = new();
+    private static readonly OtherKindHint _hint = new(isTransactional: true);
 
     public static Command Create()
     {
@@ -51,8 +52,14 @@ internal static class TxnCliCommand
         return _common.WithClient(command, async (client, parsed, output, cancellation) =>
         {
             var text = parsed.GetRequiredValue(key);
-            var value = await client.Transactions.GetAsync(_keys.Parse(parsed, "KEY", text), cancellation)
-                ?? throw _keys.NotFound(parsed, text);
+            var keyBytes = _keys.Parse(parsed, "KEY", text);
+            var value = await client.Transactions.GetAsync(keyBytes, cancellation);
+            if (value is null)
+            {
+                await _hint.PrintAsync(client, KeyRange.Key(keyBytes), "get", output, cancellation);
+                throw _keys.NotFound(parsed, text);
+            }
+
             if (output.Json)
                 RawCommand.PairAsJson(output, text, _keys.Format(parsed, value));
             else
@@ -88,25 +95,20 @@ internal static class TxnCliCommand
 
     private static Command Scan()
     {
-        var (start, end) = RawCommand.RangeArguments();
         var command = new Command(
             "scan",
-            "Print the keys from START (inclusive) to END (exclusive) in order\n\n"
-                + "Example: tkv txn scan user: user:\\xFF --limit 10"
-        )
-        {
-            start,
-            end,
-        };
-        var flags = new ScanFlags(command, defaultLimit: null);
-        return WithSession(command, (session, parsed, cancellation) =>
-            session.ScanAsync(
-                parsed.GetValue(start) ?? "",
-                parsed.GetValue(end) ?? "",
-                flags.Options(parsed),
-                cancellation
-            )
+            "Print the keys with a prefix, or from START to END\n\nExample: tkv txn scan --prefix user: --limit 10"
         );
+        var bounds = new RangeArguments(command, _keys);
+        var flags = new ScanFlags(command, defaultLimit: null);
+        return _common.WithClient(command, async (client, parsed, output, cancellation) =>
+        {
+            var range = bounds.Read(parsed);
+            await using var session = Session(parsed, client.Transactions, output);
+            var count = await session.ScanAsync(range, flags.Options(parsed), cancellation);
+            if (count == 0)
+                await _hint.PrintAsync(client, range, "scan", output, cancellation);
+        });
     }
 
     private static Command Run()
@@ -204,6 +206,7 @@ internal static class TxnCliCommand
             client,
             output,
             text => _keys.Parse(parsed, "word", text),
+            text => _keys.ParsePrefix(parsed, text),
             bytes => _keys.Format(parsed, bytes),
             operations
         );

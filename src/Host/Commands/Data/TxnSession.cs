@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using TiKvActors.Client;
+using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands.Data;
@@ -8,17 +9,20 @@ namespace TiKvActors.Host.Commands.Data;
 /// Runs operations given as words: in the transaction that was started, or else each in its own transaction.
 /// </summary>
 /// <param name="parse">Converts a word to a key or value.</param>
+/// <param name="parsePrefix">Converts a word to the range of the keys that begin with it.</param>
 /// <param name="format">Converts a key or value to text.</param>
 /// <param name="operations">The operations that the message about an unknown one lists.</param>
 internal sealed partial class TxnSession(
     ITransactionClient client,
     Output output,
     Func<string, byte[]> parse,
+    Func<string, KeyRange> parsePrefix,
     Func<byte[], string> format,
     string operations = TxnSession.Operations
 ) : IAsyncDisposable
 {
-    public const string Steps = "get KEY, put KEY VALUE, insert KEY VALUE, delete KEY, lock KEY, scan [START [END]]";
+    public const string Steps =
+        "get KEY, put KEY VALUE, insert KEY VALUE, delete KEY, lock KEY, scan --prefix PREFIX, scan [START [END]]";
 
     public const string Operations = Steps + ", begin [pessimistic] [serializable], commit, rollback";
 
@@ -60,9 +64,14 @@ internal sealed partial class TxnSession(
                 cancellation
             ),
             ["delete", var key] => InTransactionAsync(t => t.DeleteAsync(parse(key), cancellation), cancellation),
-            ["scan"] => ScanAsync("", "", null, cancellation),
-            ["scan", var start] => ScanAsync(start, "", null, cancellation),
-            ["scan", var start, var end] => ScanAsync(start, end, null, cancellation),
+            ["scan"] => ScanAsync(KeyRange.All, null, cancellation),
+            ["scan", "--prefix", var prefix] => ScanAsync(parsePrefix(prefix), null, cancellation),
+            ["scan", ..] when words.Any(UnknownOptions.LooksLikeOption) => throw new CommandException(
+                ExitCode.BadUsage,
+                @"scan takes either START and END, or --prefix PREFIX; write a key's leading hyphen as \x2D"
+            ),
+            ["scan", var start] => ScanAsync(new KeyRange(parse(start), default), null, cancellation),
+            ["scan", var start, var end] => ScanAsync(new KeyRange(parse(start), parse(end)), null, cancellation),
             _ => throw new CommandException(
                 ExitCode.BadUsage,
                 $"\"{string.Join(' ', words)}\" is not a valid operation; the operations are: {operations}"
@@ -88,15 +97,17 @@ internal sealed partial class TxnSession(
         InTransactionAsync(t => t.PutAsync(parse(key), value, cancellation), cancellation);
 
     /// <param name="options">Null for all keys of the range, with their values.</param>
+    /// <returns>The number of keys that were printed.</returns>
     /// <exception cref="TikvException"/>
-    public Task ScanAsync(string start, string end, ScanOptions? options, CancellationToken cancellation) =>
-        InTransactionAsync(
+    public async Task<long> ScanAsync(KeyRange range, ScanOptions? options, CancellationToken cancellation)
+    {
+        var count = 0L;
+        await InTransactionAsync(
             async transaction =>
             {
-                await foreach (
-                    var (key, value) in transaction.ScanAsync(parse(start), parse(end), options, cancellation)
-                )
+                await foreach (var (key, value) in transaction.ScanAsync(range.Start, range.End, options, cancellation))
                 {
+                    count++;
                     if (options is { KeysOnly: true })
                         PrintKey(format(key));
                     else
@@ -105,6 +116,8 @@ internal sealed partial class TxnSession(
             },
             cancellation
         );
+        return count;
+    }
 
     /// <summary>
     /// Splits a line at blanks and tabs; other white space is part of a word. A word that begins with a quote ends at

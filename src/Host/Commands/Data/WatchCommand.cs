@@ -60,7 +60,7 @@ internal sealed class WatchCommand
             Each line has the time of the commit, the kind of change, the key and the value, separated by tabs. Ctrl-C
             stops the watch, and prints the cursor from which it resumes.
 
-            Example: tkv watch user: --prefix --from 5m
+            Example: tkv watch --prefix user: --from 5m
             """
         )
         {
@@ -80,12 +80,6 @@ internal sealed class WatchCommand
         _keys.AddTo(command);
         command.Validators.Add(result =>
         {
-            // The parser mistakes an unknown option for a key, and the watch would stay silent.
-            if (
-                result.Tokens.FirstOrDefault(token => token.Value.StartsWith("--", StringComparison.Ordinal)) is
-                { } unknown
-            )
-                result.AddError($@"unknown option {unknown.Value}; a key that begins with a hyphen is written \x2d…");
             if (result.GetResult(_limit)?.Given<int>() is < 1)
                 result.AddError("--limit must be at least 1");
             if (result.GetValue(_keysOnly) && result.GetValue(_previous))
@@ -154,7 +148,8 @@ internal sealed class WatchCommand
         var key = _keys.ParseOrEmpty(parsed, _key);
         return (parsed.GetValue(_key), parsed.GetValue(_end), parsed.GetValue(_prefix)) switch
         {
-            (null, _, _) or (_, null, true) => KeyRange.Prefix(key),
+            (null, _, _) => KeyRange.All,
+            (var prefix, null, true) => _keys.ParsePrefix(parsed, prefix),
             (_, null, _) => KeyRange.Key(key),
             (_, var end, false) => new KeyRange(key, _keys.Parse(parsed, _end.Name, end)),
             _ => throw new CommandException(ExitCode.BadUsage, "give either --prefix or END"),
