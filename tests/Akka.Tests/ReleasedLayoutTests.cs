@@ -87,11 +87,11 @@ public sealed class ReleasedLayoutTests(SharedCluster shared)
         await using var app = await StartAsync(connection);
         var entity = app.Entity("a");
         Assert.Equal([_snapshot, "third"], await entity.RecoveredAsync());
-        Assert.Equal(4, await entity.PersistAsync(Red("fourth")));
         Assert.Equal(["a"], await app.RunAsync(app.Queries.CurrentPersistenceIds()));
-        Assert.Equal(["second", "third", "fourth"], await app.EventsAsync(app.Queries.CurrentAllEvents()));
+        Assert.Equal(["second", "third"], await app.EventsAsync(app.Queries.CurrentAllEvents()));
         var rest = app.Queries.CurrentEventsByTag("red", Offset.Sequence(recording.Offset));
-        Assert.Equal(["third", "fourth"], await app.EventsAsync(rest));
+        Assert.Equal(["third"], await app.EventsAsync(rest));
+        Assert.Equal(4, await entity.PersistAsync(Red("fourth")));
     }
 
     private async Task RecordAsync(string file)

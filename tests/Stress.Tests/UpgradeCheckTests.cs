@@ -1,6 +1,5 @@
 using TiKvActors.Host.Terminal;
 using TiKvActors.Stress.Check;
-using TiKvActors.Stress.Upgrades;
 
 namespace TiKvActors.Stress.Tests;
 

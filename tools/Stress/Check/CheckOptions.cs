@@ -1,6 +1,5 @@
 using TiKvActors.Host.Playground;
 using TiKvActors.Protocol;
-using TiKvActors.Stress.Upgrades;
 
 namespace TiKvActors.Stress.Check;
 

@@ -4,7 +4,6 @@ using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using TiKvActors.Stress.Disks;
-using TiKvActors.Stress.Upgrades;
 
 namespace TiKvActors.Stress.Check;
 

@@ -2,7 +2,6 @@ using System.CommandLine;
 using System.Reflection;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Stress.Check;
-using TiKvActors.Stress.Upgrades;
 
 namespace TiKvActors.Stress.Commands;
 

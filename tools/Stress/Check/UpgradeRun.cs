@@ -2,9 +2,8 @@ using TiKvActors.Client;
 using TiKvActors.Host.Playground;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
-using TiKvActors.Stress.Check;
 
-namespace TiKvActors.Stress.Upgrades;
+namespace TiKvActors.Stress.Check;
 
 /// <summary>
 /// What <c>tkv stress upgrade</c> does in place of a check's faults: the procedures of docs/operating/upgrades.md.

@@ -2,10 +2,9 @@ using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
-using TiKvActors.Stress.Check;
 using Verdict = TiKvActors.Protocol.RegionVerification.Types.Verdict;
 
-namespace TiKvActors.Stress.Upgrades;
+namespace TiKvActors.Stress.Check;
 
 /// <summary>
 /// Changes the regions with the clients' keys, so that nodes exchange snapshots and administrative commands. Unlike

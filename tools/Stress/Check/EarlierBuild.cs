@@ -1,7 +1,7 @@
 using System.ComponentModel;
 using TiKvActors.Host.Terminal;
 
-namespace TiKvActors.Stress.Upgrades;
+namespace TiKvActors.Stress.Check;
 
 /// <summary>The programs of an earlier commit of this repository.</summary>
 internal sealed record EarlierBuild(string Commit, string Folder)

@@ -2,7 +2,7 @@ using System.Diagnostics;
 using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
 
-namespace TiKvActors.Stress.Upgrades;
+namespace TiKvActors.Stress.Check;
 
 /// <summary>Waits for states that a cluster without faults must reach.</summary>
 internal static class ClusterWaiter
