@@ -2,7 +2,7 @@ namespace TiKvActors.Placement.Tests;
 
 public sealed class StoreRemovalSimulationTests
 {
-    private const int Seeds = 300;
+    private static int Seeds => Tier.Count(40, full: 300);
 
     [Fact]
     public void Removed_stores_lose_all_their_regions_in_random_histories()

@@ -33,7 +33,7 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
         int second
     )
     {
-        for (var seed = 1; seed <= Tier.Count(5, full: 50); seed++)
+        for (var seed = 1; seed <= Tier.Count(2, full: 50); seed++)
         {
             var simulation = new FormationSimulation(seed, voters: 3, others: 0);
             simulation.StartAll();

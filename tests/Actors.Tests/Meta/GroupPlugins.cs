@@ -25,13 +25,14 @@ public sealed class GroupPlugins : IAsyncLifetime
     public Task InitializeAsync()
     {
         Node.Start();
-        return Task.CompletedTask;
+        // The plugins' calls have a short deadline, which must not include the start of the node.
+        return Node.Tikv.Started;
     }
 
     public async Task ReopenAsync()
     {
         await Node.StopAsync();
-        Node.Start();
+        await InitializeAsync();
     }
 
     public async Task DisposeAsync() => await _group.DisposeAsync();

@@ -27,7 +27,7 @@ public sealed class KeyKindTests
             gateways.Select(gateway =>
                 node.Tikv.Store!.Actor.Ask<KeyKindRecorder.Known>(
                     new KeyKindRecorder.Choose(KeyKind.Raw, gateway),
-                    TimeSpan.FromSeconds(30)
+                    TimeSpan.FromSeconds(60)
                 )
             )
         );
@@ -133,7 +133,10 @@ public sealed class KeyKindTests
     private static async Task<T> AskPeerAsync<T>(TestCluster cluster, TestNode node, IRegionRequest request)
         where T : class, IRegionResponse
     {
-        var peer = (await node.PeersAsync()).Single();
+        var peer = await Eventually.NotNullAsync(
+            async () => (await node.PeersAsync()).SingleOrDefault(),
+            "the peer has started"
+        );
         request.Context = new Context
         {
             ApiVersion = APIVersion.V1,

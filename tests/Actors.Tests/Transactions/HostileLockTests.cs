@@ -26,7 +26,7 @@ public sealed class HostileLockTests : IRegionCaller
     [Fact]
     public async Task Locks_of_random_requests_are_resolved()
     {
-        for (var seed = 0; seed < Tier.Count(3_000, 100_000); seed++)
+        for (var seed = 0; seed < Tier.Count(1_000, 100_000); seed++)
         {
             var random = new Random(seed);
             _region = new TestRegion();

@@ -1,3 +1,5 @@
+using System.Collections.Concurrent;
+using System.Reflection;
 using System.Threading.Channels;
 using Akka.Actor;
 using Google.Protobuf;
@@ -15,6 +17,8 @@ namespace TiKvActors.ClusterSupport.Persistence;
 public abstract class PluginTests : IAsyncLifetime
 {
     protected static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
+
+    private static readonly ConcurrentDictionary<(Type Plugin, MethodInfo Assertions), bool> _reopened = [];
 
     /// <summary>One message of each kind that actors of this project persist.</summary>
     public static TheoryData<string> Payloads => [.. Samples.Keys];
@@ -68,10 +72,16 @@ public abstract class PluginTests : IAsyncLifetime
     /// </summary>
     protected abstract Task ReopenAsync();
 
-    /// <summary>Runs assertions twice: now, and after the storage was closed and reopened.</summary>
+    /// <summary>
+    /// Runs assertions twice: now, and after the storage was closed and reopened. That restarts a node, so the default
+    /// tier does it only for the first case of a theory.
+    /// </summary>
     protected async Task HoldsAlsoAfterReopening(Func<Task> assertions)
     {
         await assertions();
+        var isFirstCase = _reopened.TryAdd((GetType(), assertions.Method), true);
+        if (!isFirstCase && !Tier.IsFull)
+            return;
         await ReopenAsync();
         await assertions();
     }

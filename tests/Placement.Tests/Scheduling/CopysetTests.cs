@@ -168,7 +168,7 @@ public sealed class CopysetTests
         Assert.Equal(7, partners.Distinct().Count());
     }
 
-    public static TheoryData<int> Seeds() => [.. Enumerable.Range(1, 4)];
+    public static TheoryData<int> Seeds() => [.. Enumerable.Range(1, Tier.Count(1, full: 4))];
 
     [Theory, MemberData(nameof(Seeds))]
     public void Schedulers_come_to_rest_with_random_zones_capacities_sizes_and_loads(int seed)

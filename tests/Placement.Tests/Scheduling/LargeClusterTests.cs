@@ -8,6 +8,7 @@ public sealed class LargeClusterTests
     private static readonly TimeSpan _minute = TimeSpan.FromMinutes(1);
 
     [Fact]
+    [Trait("Tier", "Full")]
     public void Cluster_with_twice_the_stores_is_balanced_without_needless_moves()
     {
         const int Regions = 6_000;

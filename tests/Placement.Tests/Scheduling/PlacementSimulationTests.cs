@@ -10,7 +10,7 @@ namespace TiKvActors.Placement.Tests.Scheduling;
 /// </summary>
 public sealed class PlacementSimulationTests
 {
-    private const int Seeds = 10;
+    private static int Seeds => Tier.Count(3, full: 10);
     private const string Keys = "bdfhjlnprtv";
     private static readonly string[] _zones = ["a", "b", "c"],
         _disks = ["ssd", "hdd"];
@@ -39,7 +39,8 @@ public sealed class PlacementSimulationTests
     {
         var stores = Enumerable.Range(1, 7).ToArray();
         var accepted = 0;
-        for (var seed = 1; seed <= 200; seed++)
+        var seeds = Tier.Count(60, full: 200);
+        for (var seed = 1; seed <= seeds; seed++)
         {
             var random = new Random(seed);
             var cluster = new SimulatedCluster(
@@ -81,7 +82,7 @@ public sealed class PlacementSimulationTests
             );
         }
 
-        Assert.InRange(accepted, 50, 190);
+        Assert.InRange(accepted, 0.25 * seeds, 0.95 * seeds);
 
         static bool Fit(PlacementRule[] replicas, int[] free) =>
             replicas is []

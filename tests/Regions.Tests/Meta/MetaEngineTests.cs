@@ -64,7 +64,7 @@ public sealed class MetaEngineTests : IDisposable
             .SelectMany(_ => Gen.Choose(1, 7), (list, batch) => (Steps: list.ToList(), Batch: batch))
             .ToArbitrary();
         var property = Prop.ForAll(histories, history => Run($"store-{++runs}", history.Steps, history.Batch));
-        Check.One(Config.QuickThrowOnFailure.WithMaxTest(15), property);
+        Check.One(Config.QuickThrowOnFailure.WithMaxTest(Tier.Count(5, full: 15)), property);
     }
 
     private void Run(string name, List<MetaStep> steps, int batch)
