@@ -57,7 +57,7 @@ internal static class ManifestCodec
         if (key is not null)
             contentJson = JsonSerializer.SerializeToUtf8Bytes(key.Encrypt(contentJson, associated: summaryJson));
         using var file = new MemoryStream();
-        using (var json = new Utf8JsonWriter(file, new JsonWriterOptions { Indented = true }))
+        using (var json = new Utf8JsonWriter(file, new JsonWriterOptions { Indented = true, NewLine = "\n" }))
         {
             json.WriteStartObject();
             json.WriteString("format", FormatName);

@@ -8,7 +8,7 @@ internal sealed partial class LocalStorage(string root) : IBackupStorage
 {
     public bool MayWriteLate => false;
 
-    public string Describe(string path) => Path.Combine(root, path);
+    public string Describe(string path) => Path.Combine(root, path.Replace('/', Path.DirectorySeparatorChar));
 
     public Task<bool> WriteAsync(
         string path,
