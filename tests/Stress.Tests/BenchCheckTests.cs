@@ -247,12 +247,20 @@ public class BenchCheckTests
         "kill,flood"
     )]
     [InlineData("--seconds 0: must be from 1", "--seconds", "0")]
-    [InlineData("/dev/null is empty", "--check-only", "/dev/null")]
     public async Task Invalid_arguments_are_named_with_exit_status_2(string expected, params string[] arguments)
     {
         var (exitCode, output, error) = await RunAsync(["stress", "check", .. arguments]);
         Assert.Equal((2, ""), (exitCode, output));
         Assert.Contains(expected, error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Empty_history_is_refused()
+    {
+        using var directory = new TemporaryDirectory();
+        var history = directory.File("history");
+        await File.WriteAllTextAsync(history, "");
+        await Invalid_arguments_are_named_with_exit_status_2($"{history} is empty", "--check-only", history);
     }
 
     private static async Task<(int ExitCode, string Output, string Error)> RunAsync(params string[] arguments)

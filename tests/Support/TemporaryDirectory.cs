@@ -9,7 +9,8 @@ internal sealed class TemporaryDirectory : IDisposable
 
     public string Path => _directory.FullName;
 
-    public string File(string name) => System.IO.Path.Combine(Path, name);
+    public string File(string name) =>
+        System.IO.Path.Combine(Path, name.Replace('/', System.IO.Path.DirectorySeparatorChar));
 
     /// <summary>Copies all files of a directory and of its subdirectories.</summary>
     public static void Copy(string from, string to)

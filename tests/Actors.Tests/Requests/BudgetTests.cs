@@ -37,6 +37,7 @@ public sealed class BudgetTests(BudgetTests.CountingCluster shared, ITestOutputH
     [Fact]
     public async Task Put_stays_within_a_fifth_of_its_budget()
     {
+        Needs.OptimizedCode();
         await _cluster.Client.PutAsync("a", "the leader serves");
         await _cluster.AllReplicasAreEqualAsync();
         var leader = await _cluster.LeaderOfAsync("a");

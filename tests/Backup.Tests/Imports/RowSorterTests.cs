@@ -45,6 +45,7 @@ public sealed class RowSorterTests
             sorter.Merge().Select(Unpack).ToList()
         );
         Assert.InRange(sorter.Samples.Sum(sample => sample.Keys), expected.Count, 600);
+        Needs.Unix("deleting open files");
         Assert.Empty(Directory.GetFiles(folder.Path));
     }
 

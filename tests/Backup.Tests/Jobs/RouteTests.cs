@@ -139,6 +139,7 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await FillAsync(client, KeyKinds.Raw);
+        Needs.Unix("symbolic links");
         var mount = Directory.CreateSymbolicLink(
             $"{Location}-nodes",
             Directory.CreateDirectory($"{Location}").FullName

@@ -157,6 +157,7 @@ public sealed class LocationTests : IDisposable
     [Fact]
     public async Task Folders_that_cannot_be_read_are_listed_and_prevent_only_a_guess()
     {
+        Needs.Unix("symbolic links");
         await WriteLogAsync("a", Samples.Summary, 20);
         await WriteLogAsync("b", Samples.Summary, 30);
         // Unlike permissions, these stop root, too.

@@ -38,7 +38,7 @@ public class FindingPrinterTests
             settings    unknown
 
             """,
-            text.ToString()
+            text.ToString().ReplaceLineEndings("\n")
         );
     }
 }

@@ -74,13 +74,11 @@ public class TopScreenTests
                 )
             );
 
-        Assert.Matches(
-            @"(?m)^tikv-0\S*… +1001 +1235k +99999 +12 +12\.3s +33333 +- +1023G +6300% +1\.5G *$",
-            text.ToString()
-        );
-        Assert.Matches(@"(?m)^10\.0\.0\.2\S* +2 +down ", text.ToString());
-        Assert.Matches(@"(?m)^\[red\]\\x1B\S+… +\S+… +8 +- +42 +0 +0B *$", text.ToString());
-        Assert.All(text.ToString().Split('\n'), line => Assert.InRange(line.Length, 0, 80));
+        var screen = text.ToString().ReplaceLineEndings("\n");
+        Assert.Matches(@"(?m)^tikv-0\S*… +1001 +1235k +99999 +12 +12\.3s +33333 +- +1023G +6300% +1\.5G *$", screen);
+        Assert.Matches(@"(?m)^10\.0\.0\.2\S* +2 +down ", screen);
+        Assert.Matches(@"(?m)^\[red\]\\x1B\S+… +\S+… +8 +- +42 +0 +0B *$", screen);
+        Assert.All(screen.Split('\n'), line => Assert.InRange(line.Length, 0, 80));
     }
 
     private static NodeSample Sample(long end, ulong reads) =>

@@ -535,7 +535,7 @@ public sealed class TenantTests(SecuredCluster cluster)
                 new LogBackupTask
                 {
                     Name = "?",
-                    Location = "/backups",
+                    Location = Path.GetFullPath("/backups"),
                     KeyVariable = "hunter2",
                 }
             )

@@ -11,17 +11,16 @@ internal static class MixedLoad
     /// </summary>
     public static async Task RunAsync(TikvClient client)
     {
+        var unwritable = Path.Combine(TkvProcess.Program, "backups");
         await client.Admin.BackupSchedules.AddAsync(
             new BackupSchedule
             {
                 Name = "metrics",
                 Cron = "@yearly",
-                Location = "/dev/null/backups",
+                Location = unwritable,
             }
         );
-        await client.Admin.LogBackups.CreateAsync(
-            new LogBackupTask { Name = "metrics", Location = "/dev/null/backups" }
-        );
+        await client.Admin.LogBackups.CreateAsync(new LogBackupTask { Name = "metrics", Location = unwritable });
         await client.Admin.LogBackups.PauseAsync("metrics");
         await WriteAndReadAsync(client);
         await DeadlockAsync(client);

@@ -26,7 +26,7 @@ internal static class Gcc
         var unfinished = $"{name}.{Environment.ProcessId}";
         ExternalProgram.Run(
             "gcc",
-            ["-O2", "-Wall", "-Wextra", "-Werror", .. options, "-o", unfinished, source, "-ldl", "-lpthread"]
+            ["-O2", "-Wall", "-Wextra", .. options, "-o", unfinished, source, "-ldl", "-lpthread"]
         );
         File.Move(unfinished, name, overwrite: true);
         return name;

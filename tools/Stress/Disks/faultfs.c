@@ -39,8 +39,6 @@
 #include <unistd.h>
 
 static char root[PATH_MAX], state[PATH_MAX];
-/* The root as the process names it, which may be through a symbolic link. */
-static char root_alias[PATH_MAX];
 
 static void die(const char *what, const char *path)
 {
@@ -141,6 +139,8 @@ static struct handle handles[max_handles];
 static struct file *files[buckets];
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static int active;
+/* The root as the process names it, which may be through a symbolic link. */
+static char root_alias[PATH_MAX];
 
 /* The path below the root, or null if it is elsewhere. */
 static const char *below(const char *path)
