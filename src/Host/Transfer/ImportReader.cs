@@ -37,8 +37,11 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
     {
         var pipe = PipeReader.Create(input, new StreamPipeReaderOptions(bufferSize: BufferBytes, leaveOpen: true));
         // A read from standard input can't be cancelled, so only the wait for it is.
-        var format = ChooseFormat(await PeekLineAsync(pipe, cancellation).WaitAsync(cancellation));
-        using var records = CsvReader.Create(pipe.AsStream(), ReaderOptions(format));
+        var firstLine = await PeekLineAsync(pipe, cancellation).WaitAsync(cancellation);
+        var format = ChooseFormat(firstLine);
+        // The parser's offsets are those of UTF-8.
+        await using var lineEnds = _isTranscoded ? null : new LineEndStream(pipe.AsStream());
+        using var records = CsvReader.Create(lineEnds ?? pipe.AsStream(), ReaderOptions(format, firstLine));
         var table = format is FileFormat.Csv or FileFormat.Tsv ? new TableParser(options, warn) : null;
         var pairs = new PairParser(format, options.IsHex, warn);
         var lastLine = 0L;
@@ -51,6 +54,11 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
             try
             {
                 CheckRecord(records.RawRecord);
+                var end = records.ByteOffset + records.RawRecord.Length;
+                if (lineEnds?.IsStrayReturn(end) == true)
+                    throw new FormatException("a carriage return inside a line needs a quoted field of CSV, or JSON");
+                if (end == lineEnds?.Position && PairParser.IsHeader(firstLine))
+                    throw new FormatException("the export is truncated: its last line has no line break");
                 var parsed = format switch
                 {
                     _ when table is not null => table.Parse(records),
@@ -117,9 +125,9 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
         if (options.IsHex && format is not (null or FileFormat.Escaped))
             throw BadUsage("--hex is only for the escaped format");
         return format;
-
-        static CommandException BadUsage(string message) => new(ExitCode.BadUsage, message);
     }
+
+    private static CommandException BadUsage(string message) => new(ExitCode.BadUsage, message);
 
     private FileFormat? DetectFormat(string firstLine)
     {
@@ -139,11 +147,31 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
         };
     }
 
-    private CsvReaderOptions ReaderOptions(FileFormat? format) =>
+    /// <summary>Returns the only delimiter that fits the first line. A wrong guess would store wrong fields.</summary>
+    /// <returns>Null if the line names the delimiter, as Excel's <c>sep=;</c> does.</returns>
+    private char? DetectDelimiter(string firstLine)
+    {
+        if (firstLine.StartsWith("sep=", StringComparison.OrdinalIgnoreCase))
+            return null;
+        var unquoted = string.Concat(firstLine.Split('"').Where((_, index) => index % 2 == 0));
+        var candidates = ",;\t|".Where(unquoted.Contains).ToList();
+        if (candidates.Count > 1)
+            candidates = [.. candidates.Where(Fits)];
+        else if (candidates.Count == 0 || options.Columns is [_])
+            return ',';
+        return candidates is [var only] ? only : throw BadUsage("the delimiter is ambiguous; give it with --delimiter");
+
+        bool Fits(char delimiter) =>
+            options.Columns is { } columns
+                ? unquoted.Split(delimiter).Length == columns.Length
+                : !options.KeyFields.Except(firstLine.Split(delimiter).Select(name => name.Trim('"'))).Any();
+    }
+
+    private CsvReaderOptions ReaderOptions(FileFormat? format, string firstLine) =>
         new()
         {
             Mode = format == FileFormat.Csv ? CsvMode.Rfc4180 : CsvMode.NoEscape,
-            Separator = options.Delimiter ?? (format == FileFormat.Csv ? null : '\t'),
+            Separator = options.Delimiter ?? (format == FileFormat.Csv ? DetectDelimiter(firstLine) : '\t'),
             HasHeader = false,
             SkipEmptyLines = true,
             TrackLineNumbers = true,

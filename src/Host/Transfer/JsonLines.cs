@@ -114,7 +114,8 @@ internal static class JsonLines
                     break;
                 case ("value", JsonValueKind.String):
                     throw new FormatException(
-                        "choose the key with --key-field NAME; to copy keys, export with --format jsonl, not --json"
+                        "choose the key with --key-field NAME, and start again. "
+                            + "Only the lines of 'export --format jsonl' need none, and they have strings in valueText"
                     );
                 case ("ttl", JsonValueKind.Number) when field.TryGetInt64(out var seconds):
                     if (RequestLimits.CheckTtl(seconds) is { } error)

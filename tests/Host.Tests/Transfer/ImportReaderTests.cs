@@ -16,6 +16,7 @@ public sealed class ImportReaderTests : IDisposable
     [Theory]
     [InlineData("\uFEFFid,a\r\n007,\"x, \"\"y\"\"\r\nz\"\r\n\r\n", """007={"id":"007","a":"x, \"y\"\r\nz"}""")]
     [InlineData("id;a\n1;1,5 €", """1={"id":"1","a":"1,5 €"}""")]
+    [InlineData("id;a, b, c\n1;2", """1={"id":"1","a, b, c":"2"}""")]
     [InlineData("sep=;\nid;a\n1; b \n", """1={"id":"1","a":" b "}""")]
     [InlineData("id,a\r1,5\" disk\r", """1={"id":"1","a":"5\" disk"}""")]
     [InlineData("id\ta\tb\n1\t\"open\tC:\\new\n", """1={"id":"1","a":"\"open","b":"C:\\new"}""")]
@@ -40,6 +41,20 @@ public sealed class ImportReaderTests : IDisposable
     [InlineData("{\"id\":\"\\ud800\"}\n", "line 1: ")]
     public async Task Bad_row_is_named(string file, string message) =>
         Assert.StartsWith(message, await ErrorAsync(ReadAsync(file, _byId with { Prefix = [1] })));
+
+    [Theory]
+    [InlineData("\uFEFFa\tb\r\nk\ta\rb\tc\n", "line 2: a carriage return")]
+    [InlineData("# tkv export: escaped\na\tfull\nb\ttrunc", "line 3: the export is truncated")]
+    public async Task Value_is_never_cut_short(string file, string message) =>
+        Assert.StartsWith(message, await ErrorAsync(ReadAsync(file, new())));
+
+    [Fact]
+    public async Task Delimiter_is_not_guessed_if_two_fit()
+    {
+        var options = _byId with { Columns = ["id", "a"] };
+        Assert.Contains("--delimiter", await ErrorAsync(ReadAsync("1;2,5\n", options)));
+        Assert.Equal(["""1={"id":"1","a":"x;y;z"}"""], await ReadAsync("1,x;y;z\n", options));
+    }
 
     [Fact]
     public async Task Utf16_is_converted_and_invalid_text_is_refused()
