@@ -742,9 +742,16 @@ public class CommandLineTests(SharedPlayground cluster)
             async () =>
             {
                 var adding = RunAsync("ctl", "region", "transfer-leader", id, stores[round++ % stores.Count]);
-                var cancelled = await RunAsync("ctl", "operator", "cancel", id, "--json");
+                var isCancelled = false;
+                // The first cancellation usually arrives before the operator exists.
+                while (!isCancelled && !adding.IsCompleted)
+                {
+                    var cancelled = await RunAsync("ctl", "operator", "cancel", id, "--json");
+                    isCancelled = cancelled.Output.Contains("\"status\":\"cancel\"", StringComparison.Ordinal);
+                }
+
                 await adding;
-                return cancelled.Output.Contains("\"status\":\"cancel\"", StringComparison.Ordinal);
+                return isCancelled;
             },
             "an operator is cancelled"
         );
