@@ -14,6 +14,7 @@ internal static class TestEnvironment
         "TKV_FULL",
         "TKV_FUZZ_SECONDS",
         "TKV_QUERIES",
+        "TKV_RELEASE",
         "TKV_REWRITE",
         "TKV_SCHEDULED",
         "TKV_SEED",

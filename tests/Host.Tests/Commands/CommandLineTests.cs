@@ -736,25 +736,26 @@ public class CommandLineTests(SharedPlayground cluster)
         var begun = (await JsonAsync("ctl", "region", "scatter", id)).Single();
         Assert.Equal((id, 3), (begun.GetProperty("region").ToString(), begun.GetProperty("stores").GetArrayLength()));
 
-        // A transfer may end before its cancellation arrives, so both are repeated until one is cancelled.
-        var round = 0;
-        await Eventually.TrueAsync(
+        // A transfer takes less time than a command needs to connect, so a connected client keeps one running.
+        await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoint);
+        var cancelling = Eventually.TrueAsync(
             async () =>
-            {
-                var adding = RunAsync("ctl", "region", "transfer-leader", id, stores[round++ % stores.Count]);
-                var isCancelled = false;
-                // The first cancellation usually arrives before the operator exists.
-                while (!isCancelled && !adding.IsCompleted)
-                {
-                    var cancelled = await RunAsync("ctl", "operator", "cancel", id, "--json");
-                    isCancelled = cancelled.Output.Contains("\"status\":\"cancel\"", StringComparison.Ordinal);
-                }
-
-                await adding;
-                return isCancelled;
-            },
+                (await RunAsync("ctl", "operator", "cancel", id, "--json")).Output.Contains(
+                    "\"status\":\"cancel\"",
+                    StringComparison.Ordinal
+                ),
             "an operator is cancelled"
         );
+        for (var round = 0; !cancelling.IsCompleted; round++)
+        {
+            var store = ulong.Parse(stores[round % stores.Count], CultureInfo.InvariantCulture);
+            // PD refuses a store whose replica is behind.
+            await Record.ExceptionAsync(() =>
+                tikv.Admin.Scheduling.TransferLeaderAsync(ulong.Parse(id, CultureInfo.InvariantCulture), store)
+            );
+        }
+
+        await cancelling;
         Assert.Contains(
             "an administrator has cancelled it",
             (await RunAsync("ctl", "operator", "list", "--region", id)).Output
