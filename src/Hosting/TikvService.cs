@@ -229,8 +229,9 @@ public sealed class TikvService
                 _loggers,
                 NodeLogger.GuardFor(_log),
             ];
+            var config = DefaultPersistence.AddTo(_config);
             var predecessor = new PredecessorWait(_log.PredecessorAwaited, _stopping.Token);
-            return await TikvNode.StartAsync(_config, setups, StartActorsAsync, predecessor).ConfigureAwait(false);
+            return await TikvNode.StartAsync(config, setups, StartActorsAsync, predecessor).ConfigureAwait(false);
         }
         catch (PortInUseException e)
         {

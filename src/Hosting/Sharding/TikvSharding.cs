@@ -1,6 +1,8 @@
 using Akka.Actor;
 using Akka.Cluster.Sharding;
 using Akka.Configuration;
+using TiKvActors.Actors.Journal;
+using TiKvActors.Hosting.Applications;
 using TiKvActors.Node.Sharding;
 
 namespace TiKvActors.Hosting.Sharding;
@@ -14,12 +16,17 @@ namespace TiKvActors.Hosting.Sharding;
 public sealed class TikvSharding
 {
     private readonly ShardingExtension _extension;
+    private readonly Config _config;
 
-    private TikvSharding(ShardingExtension extension) => _extension = extension;
+    private TikvSharding(ActorSystem system)
+    {
+        _extension = ShardingExtension.Get(system);
+        _config = system.Settings.Config;
+    }
 
     /// <summary>Returns the sharding of a node's actor system.</summary>
     /// <exception cref="ConfigurationException">The actor system doesn't use Akka.Cluster.</exception>
-    public static TikvSharding Get(ActorSystem system) => new(ShardingExtension.Get(system));
+    public static TikvSharding Get(ActorSystem system) => new(system);
 
     /// <summary>
     /// Starts an entity type on this node. A node without the role <see cref="TikvRoles.Store"/> gets only a proxy to
@@ -39,13 +46,19 @@ public sealed class TikvSharding
     /// remembered.
     /// </param>
     /// <returns>The actor that receives the messages for the entities. It also answers Akka's queries.</returns>
+    /// <exception cref="ConfigurationException">The default journal or snapshot store is <c>rocksdb</c>.</exception>
     public Task<IActorRef> StartAsync(
         string typeName,
         Func<string, Props> entityProps,
         IMessageExtractor extractor,
         object? stopMessage = null,
         Func<ClusterShardingSettings, ClusterShardingSettings>? tune = null
-    ) => _extension.StartAsync(typeName, entityProps, extractor, stopMessage, tune);
+    )
+    {
+        RefuseLocalPlugin(DefaultPersistence.JournalSetting, StorageHocon.JournalPluginId);
+        RefuseLocalPlugin(DefaultPersistence.SnapshotSetting, StorageHocon.SnapshotPluginId);
+        return _extension.StartAsync(typeName, entityProps, extractor, stopMessage, tune);
+    }
 
     /// <summary>
     /// Asks the coordinator of the entity type to move shards, with their entities, to the nodes that currently lead
@@ -60,4 +73,14 @@ public sealed class TikvSharding
     /// </returns>
     public Task<string?> MoveToLeadersAsync(string typeName, IEnumerable<string>? shardIds, TimeSpan timeout) =>
         _extension.MoveToLeadersAsync(typeName, shardIds, timeout);
+
+    private void RefuseLocalPlugin(string setting, string localPlugin)
+    {
+        if (_config.GetString(setting) == localPlugin)
+            throw new ConfigurationException(
+                $"{setting} is {localPlugin}, so an entity would lose its state when it moves to another node: "
+                    + "make the tikv plugins the default, and set JournalPluginId and SnapshotPluginId "
+                    + "in the actors that never leave their node"
+            );
+    }
 }
