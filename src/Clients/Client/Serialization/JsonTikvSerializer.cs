@@ -1,10 +1,14 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
+using TiKvActors.Client.Serialization;
 
 namespace TiKvActors.Client;
 
-/// <summary>Stores objects as JSON in UTF-8, with System.Text.Json. Thread-safe.</summary>
+/// <summary>
+/// Stores objects as JSON in UTF-8, with System.Text.Json. It also uses private setters, private constructors and
+/// backing fields. It reads each object back before it is stored, and refuses one that differs. Thread-safe.
+/// </summary>
 public sealed class JsonTikvSerializer : ITikvSerializer
 {
     private readonly JsonSerializerOptions _options;
@@ -14,7 +18,7 @@ public sealed class JsonTikvSerializer : ITikvSerializer
     public JsonTikvSerializer(JsonSerializerOptions options)
     {
         _options = new JsonSerializerOptions(options);
-        _options.TypeInfoResolver ??= DefaultResolver();
+        _options.TypeInfoResolver = Extend(options.TypeInfoResolver);
         _options.MakeReadOnly();
     }
 
@@ -34,13 +38,42 @@ public sealed class JsonTikvSerializer : ITikvSerializer
     public static JsonTikvSerializer Default { get; } = new(DefaultOptions(context: null));
 
     /// <inheritdoc/>
-    /// <exception cref="NotSupportedException">JSON cannot represent the type, or the context lacks it.</exception>
-    public byte[] Serialize<T>(T value) => JsonSerializer.SerializeToUtf8Bytes(value, TypeInfo<T>());
+    /// <exception cref="NotSupportedException">
+    /// The value would not come back as it is, or the context lacks its type.
+    /// </exception>
+    public byte[] Serialize<T>(T value)
+    {
+        var contract = TypeInfo<T>();
+        var json = Write(value, contract);
+        if (value is null)
+            return json;
+        if (typeof(T) == typeof(object) && _options.TryGetTypeInfo(value.GetType(), out var actual))
+            RoundTripCheck.Run(value, json, actual);
+        else if (contract.Kind != JsonTypeInfoKind.None || value is string)
+            RoundTripCheck.Run(value, json, contract);
+        return json;
+    }
 
     /// <inheritdoc/>
     /// <exception cref="JsonException">The bytes are not JSON of this type.</exception>
     /// <exception cref="NotSupportedException">JSON cannot represent the type, or the context lacks it.</exception>
     public T? Deserialize<T>(ReadOnlySpan<byte> bytes) => JsonSerializer.Deserialize(bytes, TypeInfo<T>());
+
+    private static byte[] Write<T>(T value, JsonTypeInfo<T> contract)
+    {
+        try
+        {
+            return JsonSerializer.SerializeToUtf8Bytes(value, contract);
+        }
+        catch (JsonException e)
+        {
+            throw new NotSupportedException(
+                $"{typeof(T).Name} cannot be stored. If a member refers to its parent, mark it [JsonIgnore]. "
+                    + e.Message,
+                e
+            );
+        }
+    }
 
     private JsonTypeInfo<T> TypeInfo<T>() =>
         _options.TryGetTypeInfo(typeof(T), out var info)
@@ -52,14 +85,41 @@ public sealed class JsonTikvSerializer : ITikvSerializer
             );
 
     private static JsonSerializerOptions DefaultOptions(JsonSerializerContext? context) =>
-        new(JsonSerializerDefaults.Web) { IncludeFields = true, TypeInfoResolver = context };
+        new(JsonSerializerDefaults.Web)
+        {
+            IncludeFields = true,
+            NumberHandling =
+                JsonNumberHandling.AllowReadingFromString | JsonNumberHandling.AllowNamedFloatingPointLiterals,
+            TypeInfoResolver = context,
+        };
 
     // Trimming turns this switch off and removes the reflection, which the analyzers don't know. The pragma silences
     // only them: an application that turns the switch on again still gets the warnings when it is published.
 #pragma warning disable IL2026, IL3050
-    private static IJsonTypeInfoResolver DefaultResolver() =>
+    private static IJsonTypeInfoResolver Extend(IJsonTypeInfoResolver? resolver) =>
         JsonSerializer.IsReflectionEnabledByDefault
-            ? new DefaultJsonTypeInfoResolver()
-            : JsonTypeInfoResolver.Combine();
+            ? new EntityContracts(resolver ?? new DefaultJsonTypeInfoResolver())
+            : JsonTypeInfoResolver.Combine(resolver).WithAddedModifier(RequireSetters);
 #pragma warning restore IL2026, IL3050
+
+    /// <summary>Without reflection, a computed getter looks the same as one whose value a read would lose.</summary>
+    internal static void RequireSetters(JsonTypeInfo contract)
+    {
+        var type = contract.Type;
+        if (type.IsAbstract || type.Assembly == typeof(JsonTikvSerializer).Assembly)
+            return;
+        var handling = contract.PreferredPropertyObjectCreationHandling
+            ?? contract.Options.PreferredObjectCreationHandling;
+        foreach (var property in contract.Properties.Where(p => p.Get is not null && !TypeFields.IsStored(p)))
+        {
+            var isMutable = !property.PropertyType.IsValueType && property.PropertyType != typeof(string);
+            if (isMutable && (property.ObjectCreationHandling ?? handling) == JsonObjectCreationHandling.Populate)
+                continue;
+            throw new NotSupportedException(
+                $"{type.Name}.{TypeFields.NameOf(property)} cannot be read without reflection: "
+                    + "give it a public setter or a constructor parameter, "
+                    + "mark it [JsonIgnore] if it is computed, or use a [JsonConverter]"
+            );
+        }
+    }
 }
