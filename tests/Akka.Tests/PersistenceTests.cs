@@ -1,3 +1,4 @@
+using System.Runtime.Serialization;
 using Akka.Configuration;
 using Akka.Hosting;
 using Akka.Persistence.Journal;
@@ -36,6 +37,29 @@ public sealed class PersistenceTests(SharedCluster shared)
         await entity.SaveSnapshotAsync(values[0]);
         await entity.PersistAsync(values[1..]);
         Assert.Equal(values, await app.Entity("a").RecoveredAsync());
+
+        var key = $"{Guid.NewGuid()}";
+        await shared.Cluster.Client.Raw.PutObjectAsync(key, values[0]);
+        var found = new Found(await shared.Cluster.Client.Raw.BatchGetObjectsAsync<Added>([key]));
+        await app.Entity("b").PersistAsync(found);
+        Assert.Equivalent(found, Assert.Single(await app.Entity("b").RecoveredAsync()));
+    }
+
+    [Fact]
+    public async Task Value_that_the_default_serializer_cannot_recover_is_not_stored()
+    {
+        await using var app = await shared.StartAsync();
+        var key = $"{Guid.NewGuid()}";
+        await shared.Cluster.Client.Raw.PutObjectAsync(key, 1);
+        var numbers = await shared.Cluster.Client.Raw.ScanObjectPageAsync<int>(KeyRange.Key(key));
+        foreach (var value in new object[] { numbers, new Found([new("fig", 1)]) })
+        {
+            var rejection = await Assert.ThrowsAsync<InvalidDataException>(() => app.Entity("a").PersistAsync(value));
+            Assert.Contains("bind another serializer", rejection.Message);
+            await Assert.ThrowsAsync<SerializationException>(() => app.Entity("a").SaveSnapshotAsync(value));
+        }
+
+        Assert.Empty(await app.Entity("a").RecoveredAsync());
     }
 
     [Fact]
@@ -147,4 +171,6 @@ public sealed class PersistenceTests(SharedCluster shared)
         Assert.ThrowsAsync(error, () => Application.StartAsync(akka => akka.WithTikvPersistence(connectionString)));
 
     public sealed record Added(string Item, int Count);
+
+    public sealed record Found(IReadOnlyList<Added?> Items);
 }

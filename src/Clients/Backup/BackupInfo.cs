@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+using Google.Protobuf;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
 
@@ -21,6 +23,9 @@ public enum BackupState
 /// <summary>Describes a backup.</summary>
 public sealed class BackupInfo
 {
+    /// <summary>Encoded, because Hyperion can't copy a protobuf message.</summary>
+    private readonly byte[]? _timeline;
+
     /// <summary>The name, which is unique in its location.</summary>
     public required string Name { get; init; }
 
@@ -74,11 +79,18 @@ public sealed class BackupInfo
     public IReadOnlyList<ulong> OmittedImports { get; init; } = [];
 
     /// <inheritdoc cref="Format.ManifestSummary.PendingImports"/>
+    [JsonIgnore]
     internal IReadOnlyList<ulong> PendingImports { get; init; } = [];
 
+    [JsonIgnore]
     internal TimelineMark Mark { get; init; }
 
-    internal Timeline? Timeline { get; init; }
+    [JsonIgnore]
+    internal Timeline? Timeline
+    {
+        get => _timeline is null ? null : Timeline.Parser.ParseFrom(_timeline);
+        init => _timeline = value?.ToByteArray();
+    }
 
     internal BackupHistoryPosition Point => new(Name, ClusterId, Timestamp, Mark, Timeline);
 }

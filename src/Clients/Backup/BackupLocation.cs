@@ -69,12 +69,10 @@ public sealed class BackupLocation : IDisposable
                     }
                 }
 
-                return
-                [
-                    .. backups
-                        .OrderBy(backup => backup.Timestamp)
-                        .ThenBy(backup => backup.Name, StringComparer.Ordinal),
-                ];
+                return backups
+                    .OrderBy(backup => backup.Timestamp)
+                    .ThenBy(backup => backup.Name, StringComparer.Ordinal)
+                    .ToList();
             },
             cancellationToken
         );

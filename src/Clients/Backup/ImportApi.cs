@@ -48,7 +48,7 @@ public sealed class ImportApi
     /// <summary>Lists the imports that are running, or were interrupted.</summary>
     public Task<IReadOnlyList<ImportInfo>> ListAsync(CancellationToken cancellationToken = default) =>
         RunAsync<IReadOnlyList<ImportInfo>>(
-            async all => [.. (await all.ListAsync(cancellationToken)).Select(Describe)],
+            async all => (await all.ListAsync(cancellationToken)).Select(Describe).ToList(),
             cancellationToken
         );
 

@@ -47,7 +47,8 @@ public static class TikvExtensions
         ArgumentNullException.ThrowIfNull(keys);
         var wanted = keys.ToList();
         var values = await reader.BatchGetAsync(wanted, cancellationToken).ConfigureAwait(false);
-        return [.. wanted.Zip(values, (key, value) => ToObject<T>(reader, key, value))];
+        // A collection expression would have a class that Akka's serializers can't create.
+        return wanted.Zip(values, (key, value) => ToObject<T>(reader, key, value)).ToList();
     }
 
     /// <summary>Reads the value of a key as an object, and locks the key, like SELECT ... FOR UPDATE in SQL.</summary>
@@ -72,7 +73,7 @@ public static class TikvExtensions
     )
     {
         var pairs = await transaction.LockAvailableAsync(range, limit, cancellationToken).ConfigureAwait(false);
-        return [.. pairs.Select(pair => ToObjectPair<T>(transaction, pair))];
+        return pairs.Select(pair => ToObjectPair<T>(transaction, pair)).ToList();
     }
 
     /// <inheritdoc cref="IKeyReader.BatchGetAsync"/>
@@ -185,7 +186,7 @@ public static class TikvExtensions
         var page = await reader
             .ScanPageAsync(range, continuationToken, options, cancellationToken)
             .ConfigureAwait(false);
-        return new([.. page.Items.Select(pair => ToObjectPair<T>(reader, pair))], page.ContinuationToken);
+        return new(page.Items.Select(pair => ToObjectPair<T>(reader, pair)).ToList(), page.ContinuationToken);
     }
 
     /// <summary>

@@ -19,6 +19,7 @@ namespace TiKvActors.Hosting.Tests.Serialization;
 public sealed class ClientValueTests(HyperionTests.Node node) : IClassFixture<HyperionTests.Node>
 {
     private const string Json = "System.Text.Json";
+    private const string Stored = nameof(JsonTikvSerializer);
     private const string Newtonsoft = "Akka's JSON";
     private const string Hyperion = "Akka's Hyperion";
     private const string AllowList = nameof(TikvHyperion);
@@ -79,6 +80,14 @@ public sealed class ClientValueTests(HyperionTests.Node node) : IClassFixture<Hy
             Cron = "0 0 * * *",
             Location = "s3://backups",
         },
+        new ScheduledBackup(
+            new()
+            {
+                Name = "monday",
+                Keys = 1,
+                EndedAt = 2,
+            }
+        ),
         new SectionComparison(_section, _section),
         new RestoreResult(_backup, ListOf(_section)),
         new ImportInfo(1, "load", "running", 2, 3, _time),
@@ -102,13 +111,14 @@ public sealed class ClientValueTests(HyperionTests.Node node) : IClassFixture<Hy
 
     [Theory]
     [InlineData(Json)]
+    [InlineData(Stored)]
     [InlineData(Newtonsoft)]
     [InlineData(Hyperion)]
     [InlineData(AllowList)]
     public void Value_survives_alone_and_in_an_object(string serializer) => Assert.All(_values, value =>
         {
-            // These contain types of protobuf, which the list refuses when the application starts.
-            if (serializer == AllowList && value is (RequestBytes or BackupInfo or RestoreResult))
+            // This contains a type of protobuf, which the list refuses when the application starts.
+            if (serializer == AllowList && value is RequestBytes)
             {
                 Assert.Throws<ArgumentException>(() => TikvHyperion.Allow(value.GetType()));
                 return;
@@ -142,22 +152,29 @@ public sealed class ClientValueTests(HyperionTests.Node node) : IClassFixture<Hy
     [Theory]
     [InlineData(Json)]
     [InlineData(Newtonsoft)]
-    public void Object_with_hidden_state_is_not_read_from_JSON(string serializer)
+    public void Backup_key_is_not_read_from_JSON(string serializer) =>
+        Assert.NotNull(Record.Exception(() => Copy(serializer, new BackupKey(new byte[32]))));
+
+    /// <summary>The declared types don't show which classes the calls put behind their interfaces.</summary>
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Results_of_real_calls_survive()
     {
-        object[] objects =
-        [
-            new BackupKey(new byte[32]),
-            new ClusterClock(new(), 1),
-            new ScheduledBackup(new()),
-            new BackupScheduleInfo(new() { Record = new() { Spec = new() } }),
-            new LogBackupTaskInfo(
-                new()
-                {
-                    Record = new() { Spec = new(), Progress = new() },
-                }
-            ),
-        ];
-        Assert.All(objects, value => Assert.NotNull(Record.Exception(() => Copy(serializer, value))));
+        using var directory = new TemporaryDirectory();
+        await using var cluster = await TikvTestCluster.StartAsync(
+            new() { ConfigureNode = options => options.Site = "a", Nodes = 3 }
+        );
+        var results = await ClientResults.CollectAsync(cluster.Client, directory.Path);
+        Assert.All([Newtonsoft, Hyperion, Stored], serializer =>
+            Assert.All(results, result => Assert.Equal(Describe(result), Describe(Copy(serializer, result))))
+        );
+
+        var clock = await cluster.Client.GetClockAsync();
+        Assert.All([Newtonsoft, Hyperion], serializer =>
+        {
+            var copy = Copy(serializer, clock);
+            Assert.Equal((clock.Time, clock.Timeline), (copy.Time, copy.Timeline));
+        });
     }
 
     [Fact]
@@ -193,6 +210,9 @@ public sealed class ClientValueTests(HyperionTests.Node node) : IClassFixture<Hy
             ),
         };
 
+    private static T? Store<T>(T value) =>
+        JsonTikvSerializer.Default.Deserialize<T>(JsonTikvSerializer.Default.Serialize(value));
+
     private T Copy<T>(string serializer, T value)
         where T : notnull
     {
@@ -200,6 +220,8 @@ public sealed class ClientValueTests(HyperionTests.Node node) : IClassFixture<Hy
         var type = value.GetType();
         if (serializer == Json)
             return (T)JsonSerializer.Deserialize(JsonSerializer.Serialize(value, type), type)!;
+        if (serializer == Stored)
+            return (T)Store((dynamic)value);
         if (serializer == AllowList)
         {
             var codec = new HyperionCodec(new AllowedTypes([type]));

@@ -122,8 +122,8 @@ internal sealed record Manifest(ManifestSummary Summary, ManifestContent? Conten
             ApiVersion = Summary.ApiMode,
             Scope = Summary.Scope,
             Timestamp = Summary.Timestamp,
-            PendingImports = Summary.PendingImports,
-            OmittedImports = Summary.OmittedImports,
+            PendingImports = Summary.PendingImports.ToList(),
+            OmittedImports = Summary.OmittedImports.ToList(),
             Mark = Summary.Mark,
             Timeline = Summary.Timeline,
             Time = DateTimeOffset.FromUnixTimeMilliseconds(
@@ -134,7 +134,7 @@ internal sealed record Manifest(ManifestSummary Summary, ManifestContent? Conten
             StoredBytes = Summary.StoredBytes,
             IsEncrypted = IsEncrypted,
             Sections = Content?.Sections.Select(section => section.Range.ToSection(section.Sum())).ToList(),
-            Settings = Content?.Settings ?? new Dictionary<string, string>(),
+            Settings = Content?.Settings.ToDictionary() ?? [],
             PlacementRules = Content?.PlacementRules.Select(rule => rule.Name).ToList() ?? [],
         };
 }

@@ -145,7 +145,7 @@ internal sealed class RestoreJob
         await job.RunAsync(plan, workers, cancellation);
         return new RestoreResult(
             _manifest.ToInfo(_files.Name),
-            [.. _sections.Select(s => PlaceOf(s.Range).ToSection(s.Sum()))]
+            _sections.Select(s => PlaceOf(s.Range).ToSection(s.Sum())).ToList()
         );
     }
 

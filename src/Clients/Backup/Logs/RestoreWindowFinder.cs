@@ -129,7 +129,7 @@ internal sealed record RestoreWindowFinder(
             Segments.FirstOrDefault()?.Manifest.Summary.Scope ?? "",
             Windows(),
             Segments.Sum(segment => segment.Manifest.Summary.StoredBytes),
-            [.. Problems, .. FindLosses()]
+            Problems.Concat(FindLosses()).ToList()
         );
 
     /// <summary>

@@ -18,21 +18,21 @@ public sealed class AccessApi
             .ConfigureAwait(false);
         return new AccessInfo(
             response.Policy.IsEnabled,
-            [
-                .. response.Policy.Grants.Select(g => new UserGrant(
+            response
+                .Policy.Grants.Select(g => new UserGrant(
                     g.User,
                     (Privilege)g.Privilege,
                     g.Keyspace is "" ? null : g.Keyspace
-                )),
-            ],
-            [
-                .. response.Policy.Limits.Select(limit => new KeyspaceLimits(
+                ))
+                .ToList(),
+            response
+                .Policy.Limits.Select(limit => new KeyspaceLimits(
                     limit.Keyspace,
                     limit.HasRequestsPerSecond ? int.CreateSaturating(limit.RequestsPerSecond) : null,
                     limit.HasMaxBytes ? long.CreateSaturating(limit.MaxBytes) : null,
                     (long)response.Sizes.GetValueOrDefault(limit.KeyspaceId)
-                )),
-            ]
+                ))
+                .ToList()
         );
     }
 
@@ -105,6 +105,6 @@ public sealed class AccessApi
         var response = await _cluster
             .ChangePdAsync<ChangeAccessResponse>("change of access", request.Clone, cancellationToken)
             .ConfigureAwait(false);
-        return response.UnconfirmedNodes;
+        return response.UnconfirmedNodes.ToList();
     }
 }

@@ -21,7 +21,7 @@ public sealed class BackupScheduleApi
                 cancellationToken
             )
             .ConfigureAwait(false);
-        return [.. response.Schedules.Select(status => new BackupScheduleInfo(status))];
+        return response.Schedules.Select(status => new BackupScheduleInfo(status)).ToList();
     }
 
     /// <summary>Finds a schedule by its name.</summary>

@@ -21,7 +21,7 @@ public sealed class LogBackupApi
                 cancellationToken
             )
             .ConfigureAwait(false);
-        return [.. response.LogBackups.Select(status => new LogBackupTaskInfo(status))];
+        return response.LogBackups.Select(status => new LogBackupTaskInfo(status)).ToList();
     }
 
     /// <summary>Finds a log backup task by its name.</summary>

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Client.Admin;
@@ -48,52 +49,61 @@ public enum LogBackupState
 /// <summary>The status of a log backup task. Immutable.</summary>
 public sealed class LogBackupTaskInfo
 {
-    private readonly LogBackupStatus _status;
+    /// <summary>Creates an instance for a serializer or a test.</summary>
+    public LogBackupTaskInfo() { }
 
-    internal LogBackupTaskInfo(LogBackupStatus status) => _status = status;
+    [SetsRequiredMembers]
+    internal LogBackupTaskInfo(LogBackupStatus status)
+    {
+        var spec = status.Record.Spec;
+        var progress = status.Record.Progress;
+        LogBackupTask = new()
+        {
+            Name = spec.Name,
+            Location = spec.Location,
+            Keyspace = OrNull(spec.Keyspace),
+            KeepFor = TimeSpan.FromMilliseconds(spec.KeepMillis),
+            MaxGcLag = TimeSpan.FromMilliseconds(spec.MaxGcLagMillis),
+            KeyFile = OrNull(spec.KeyFile),
+            KeyVariable = OrNull(spec.KeyVariable),
+        };
+        State = (LogBackupState)status.State;
+        Checkpoint = progress.Checkpoint;
+        Lag = TimeSpan.FromMilliseconds(status.LagMillis);
+        RestorableFrom = progress.RestorableFrom;
+        WaitingFor = OrNull(progress.WaitingFor);
+        Error = OrNull(progress.Error);
+        GapReason = OrNull(progress.GapReason);
+    }
 
     /// <summary>The task's definition.</summary>
-    public LogBackupTask LogBackupTask =>
-        new()
-        {
-            Name = Spec.Name,
-            Location = Spec.Location,
-            Keyspace = OrNull(Spec.Keyspace),
-            KeepFor = TimeSpan.FromMilliseconds(Spec.KeepMillis),
-            MaxGcLag = TimeSpan.FromMilliseconds(Spec.MaxGcLagMillis),
-            KeyFile = OrNull(Spec.KeyFile),
-            KeyVariable = OrNull(Spec.KeyVariable),
-        };
+    public required LogBackupTask LogBackupTask { get; init; }
 
     /// <summary>What the task is doing.</summary>
-    public LogBackupState State => (LogBackupState)_status.State;
+    public LogBackupState State { get; init; }
 
     /// <summary>The timestamp up to which the storage has all changes; 0 until the task has started.</summary>
-    public ulong Checkpoint => Progress.Checkpoint;
+    public ulong Checkpoint { get; init; }
 
     /// <summary>The age of the checkpoint, or of the task if it has none.</summary>
-    public TimeSpan Lag => TimeSpan.FromMilliseconds(_status.LagMillis);
+    public TimeSpan Lag { get; init; }
 
     /// <summary>
     /// Every timestamp from this one up to the checkpoint can be restored. 0 while the log lacks a full backup.
     /// </summary>
-    public ulong RestorableFrom => Progress.RestorableFrom;
+    public ulong RestorableFrom { get; init; }
 
     /// <summary>What blocks the checkpoint; null if nothing does.</summary>
-    public string? WaitingFor => OrNull(Progress.WaitingFor);
+    public string? WaitingFor { get; init; }
 
     /// <summary>Why the task fails; otherwise null.</summary>
-    public string? Error => OrNull(Progress.Error);
+    public string? Error { get; init; }
 
     /// <summary>
     /// Why the log has a gap before <see cref="RestorableFrom"/>; null if it has none within
     /// <see cref="LogBackupTask.KeepFor"/>.
     /// </summary>
-    public string? GapReason => OrNull(Progress.GapReason);
-
-    private LogBackupSpec Spec => _status.Record.Spec;
-
-    private LogBackupProgress Progress => _status.Record.Progress;
+    public string? GapReason { get; init; }
 
     private static string? OrNull(string text) => text.Length == 0 ? null : text;
 }

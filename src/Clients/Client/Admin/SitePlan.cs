@@ -57,7 +57,7 @@ public sealed record SitePlan(IReadOnlyList<string> Sites, string Primary, Survi
         return voters.Find(r => r.Leadership == RuleLeadership.Leads) is not { Site: { } primary }
             ? null
             : new SitePlan(
-                [.. rules.OrderBy(r => r.Id, StringComparer.Ordinal).Select(r => r.Site!).Distinct()],
+                rules.OrderBy(r => r.Id, StringComparer.Ordinal).Select(r => r.Site!).Distinct().ToList(),
                 primary,
                 voters.TrueForAll(r => r.Site == primary) ? SurvivalGoal.Node : SurvivalGoal.Site,
                 voters.Sum(r => (int)r.Count)

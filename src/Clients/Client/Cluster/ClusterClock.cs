@@ -1,3 +1,5 @@
+using System.Runtime.Serialization;
+using Google.Protobuf;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Client;
@@ -6,18 +8,27 @@ namespace TiKvActors.Client;
 /// Converts between a cluster's timestamps and wall-clock time. The milliseconds in a timestamp are not enough for
 /// that: timestamps never go back, so they stay ahead once a clock was ahead. Immutable.
 /// </summary>
+[DataContract]
 public sealed class ClusterClock
 {
+    /// <summary>Encoded, because Akka's serializers can't copy a protobuf message inside another object.</summary>
+    [DataMember]
+    private readonly byte[] _timeline = [];
+
     internal ClusterClock(Timeline timeline, long time)
     {
-        Timeline = timeline;
+        _timeline = timeline.ToByteArray();
         Time = DateTimeOffset.FromUnixTimeMilliseconds(time);
     }
 
-    /// <summary>The cluster's wall-clock time when the clock was read.</summary>
-    public DateTimeOffset Time { get; }
+    /// <summary>For Akka's default serializer.</summary>
+    private ClusterClock() { }
 
-    internal Timeline Timeline { get; }
+    /// <summary>The cluster's wall-clock time when the clock was read.</summary>
+    [DataMember]
+    public DateTimeOffset Time { get; private init; }
+
+    internal Timeline Timeline => Timeline.Parser.ParseFrom(_timeline);
 
     /// <summary>Returns the cluster's wall-clock time when it issued a timestamp.</summary>
     public DateTimeOffset TimeOf(ulong timestamp) =>

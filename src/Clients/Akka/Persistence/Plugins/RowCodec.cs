@@ -1,3 +1,4 @@
+using System.Runtime.Serialization;
 using Akka.Actor;
 using Akka.Persistence;
 using Akka.Persistence.Journal;
@@ -19,12 +20,15 @@ internal sealed class RowCodec(ExtendedActorSystem system)
     public Payload Serialize(object value)
     {
         var serializer = system.Serialization.FindSerializerFor(value);
-        return new Payload
+        var payload = new Payload
         {
             SerializerId = serializer.Identifier,
             Manifest = Serialization.ManifestFor(serializer, value) ?? "",
             Data = ByteString.CopyFrom(system.Serialization.Serialize(value)),
         };
+        if (serializer is NewtonSoftJsonSerializer)
+            CheckReadable(payload, value.GetType());
+        return payload;
     }
 
     public object Deserialize(Payload payload) =>
@@ -66,4 +70,21 @@ internal sealed class RowCodec(ExtendedActorSystem system)
             row.Writer,
             row.Timestamp
         );
+
+    /// <summary>Akka's default serializer writes some objects that it can't read.</summary>
+    private void CheckReadable(Payload payload, Type type)
+    {
+        try
+        {
+            _ = Deserialize(payload);
+        }
+        catch (Exception e)
+        {
+            throw new SerializationException(
+                $"Akka's default serializer could not recover this {type.Name}: use lists or arrays for collections, "
+                    + $"and records instead of KeyValuePair, or bind another serializer. {e.Message}",
+                e
+            );
+        }
+    }
 }
