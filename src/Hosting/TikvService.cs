@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Akka;
 using Akka.Actor;
 using Akka.Actor.Setup;
@@ -27,6 +28,8 @@ namespace TiKvActors.Hosting;
 /// </summary>
 public sealed class TikvService
 {
+    private static readonly TimeSpan _maxStartupWait = TimeSpan.FromMinutes(5);
+
     private readonly TikvNodeOptions _options;
     private readonly Config _config;
     private readonly CancellationTokenSource _ended = new();
@@ -79,7 +82,8 @@ public sealed class TikvService
                     Tls = root.Resolve(options.Client.Tls),
                 },
                 ClientPortSettings.From(_config),
-                FindPorts
+                FindPorts,
+                WaitForStartupAsync
             );
         if (_lifetime is not null)
         {
@@ -90,8 +94,9 @@ public sealed class TikvService
 
     /// <summary>
     /// The client of the node's cluster. Its calls wait, within their timeouts, until the cluster serves. Calls to
-    /// regions that this node leads don't use the network. A call before the start of the host starts the node. The
-    /// node disposes of the client when it stops.
+    /// regions that this node leads don't use the network. A call before the start of the host starts the node.
+    /// Until the host has started, calls first wait up to five minutes for the node, so that an application can seed
+    /// its data. The node disposes of the client when it stops.
     /// </summary>
     public TikvClient Client { get; }
 
@@ -205,6 +210,28 @@ public sealed class TikvService
                 ? throw new ConnectionFailedException($"the node has failed to start: {cause.Message}", cause)
                 : null
         );
+
+    /// <summary>Delays a call of a starting application until the node is usable, or never will be.</summary>
+    private async Task WaitForStartupAsync(CancellationToken cancellation)
+    {
+        var waited = Stopwatch.StartNew();
+        while (IsStarting() && waited.Elapsed < _maxStartupWait)
+        {
+            if (await CheckHealthAsync().ConfigureAwait(false) is not { Status: HealthStatus.Unhealthy })
+                return;
+            await Task.Delay(TikvNode.ReadinessInterval, cancellation).ConfigureAwait(false);
+        }
+
+        bool IsStarting() =>
+            _lifetime
+                is {
+                    ApplicationStarted.IsCancellationRequested: false,
+                    ApplicationStopping.IsCancellationRequested: false
+                }
+            && !_stopping.IsCancellationRequested
+            && !StartAsync().IsFaulted
+            && _node is not { Ended.IsCompleted: true };
+    }
 
     private async Task StartNodeAsync()
     {

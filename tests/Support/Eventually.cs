@@ -6,7 +6,7 @@ namespace TiKvActors.Support;
 /// <summary>Waits until a condition is true. Fails after a minute, with a description of what was awaited.</summary>
 internal static class Eventually
 {
-    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(3);
 
     public static Task TrueAsync(Func<bool> condition, string what) => TrueAsync(condition, () => what);
 

@@ -16,7 +16,11 @@ namespace TiKvActors.Node.Lifecycle;
 /// PD port that the node finds. Thread-safe.
 /// </summary>
 /// <param name="ports">Returns the node's ports; null until they are open.</param>
-internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?> ports) : ITransport
+internal sealed class NodeTransport(
+    TikvClientOptions options,
+    Func<ClientPorts?> ports,
+    Func<CancellationToken, Task>? waitForStartup
+) : ITransport
 {
     private const string Placeholder = "embedded-node:2379";
 
@@ -39,7 +43,8 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?
     public static TikvClient CreateClient(
         TikvClientOptions options,
         ClientPortSettings settings,
-        Func<ClientPorts?> ports
+        Func<ClientPorts?> ports,
+        Func<CancellationToken, Task>? waitForStartup = null
     ) =>
         new(
             options with
@@ -47,8 +52,11 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?
                 Endpoints = Placeholder,
                 Tls = options.Tls ?? settings.Common.Tls.ForClients(),
             },
-            given => new NodeTransport(given, ports)
+            given => new NodeTransport(given, ports, waitForStartup)
         );
+
+    public Task WaitForStartupAsync(CancellationToken cancellation) =>
+        waitForStartup?.Invoke(cancellation) ?? Task.CompletedTask;
 
     public Task<IRegionResponse> SendAsync(
         string address,

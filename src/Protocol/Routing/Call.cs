@@ -76,14 +76,20 @@ internal sealed class Call
         return new(timeout < remaining ? timeout : remaining, remaining, _shared.Environment.Time, Cancellation);
     }
 
-    public void RecordTimeout(ulong storeId) => _shared.TimedOutStoreId = storeId;
+    public void RecordTimeout(ulong storeId, TimeSpan timeout)
+    {
+        _shared.ExceededTimeout = timeout;
+        _shared.TimedOutStoreId = storeId;
+    }
 
     /// <summary>
-    /// Doubles the timeout for a store at which an attempt has timed out, because a leader that is merely slow would
-    /// never finish otherwise. An attempt that can't be cancelled keeps its timeout.
+    /// Doubles the timeout each time that an attempt at the store has timed out, because a leader that is merely slow
+    /// would never finish otherwise. An attempt that can't be cancelled keeps its timeout.
     /// </summary>
     public TimeSpan TimeoutFor(ulong storeId, TimeSpan timeout) =>
-        storeId == _shared.TimedOutStoreId && _kind != RetrySafety.Lock ? 2 * timeout : timeout;
+        storeId == _shared.TimedOutStoreId && _kind != RetrySafety.Lock
+            ? 2 * Durations.Max(timeout, _shared.ExceededTimeout)
+            : timeout;
 
     /// <summary>
     /// Starts an attempt at a store. That of a <see cref="RetrySafety.Lock"/> ends only by its own timeout.
@@ -113,6 +119,16 @@ internal sealed class Call
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!task.IsCompleted)
             throw Cancellation.IsCancellationRequested ? Cancelled() : TimeoutFailure();
+    }
+
+    /// <summary>
+    /// Waits for a task, and postpones the deadline by that time. No part of the call may be running.
+    /// </summary>
+    public async Task WaitUntimedAsync(Task task)
+    {
+        var began = _shared.Environment.Time.GetTimestamp();
+        await task.ConfigureAwait(false);
+        _shared.Start += _shared.Environment.Time.GetTimestamp() - began;
     }
 
     /// <exception cref="OperationCanceledException">The caller has cancelled the call.</exception>
@@ -261,7 +277,7 @@ internal sealed class Call
     {
         public readonly CallDescription Operation = operation;
         public readonly TimeSpan Timeout = timeout;
-        public readonly long Start = start;
+        public long Start = start;
         public readonly CallEnvironment Environment = environment;
         public readonly CancellationToken Cancellation = cancellation;
         public readonly ByteString TraceId = environment.NextTraceId();
@@ -270,6 +286,7 @@ internal sealed class Call
         public ReplicaResponses? ReplicaResponses;
         public int FailedAttempts;
         public ulong TimedOutStoreId;
+        public TimeSpan ExceededTimeout;
         public volatile bool MayHaveHappened;
         public volatile AttemptFailure Last = AttemptFailure.None;
     }

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
@@ -148,7 +149,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
             return null;
         }
 
-        var timeout = call.TimeoutFor(peer.StoreId, TimeoutOf(request)) + TransferTimeOf(request);
+        var timeout = call.TimeoutFor(peer.StoreId, TimeoutOf(request) + TransferTimeOf(request));
         using var attempt = call.StartStoreAttempt(timeout);
         FillContext(context, call, region, peer, attempt.Timeout);
         environment.OnSending(context, address);
@@ -262,7 +263,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
                 break;
 
             default:
-                call.RecordTimeout(peer.StoreId);
+                call.RecordTimeout(peer.StoreId, timeout);
                 text = $"store {peer.StoreId} at {address} did not respond within {timeout.TotalSeconds:0.###} s";
                 break;
         }
@@ -370,6 +371,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
             or ResolveLockRequest
             or IBulkRequest
             or FlashbackToVersionRequest => environment.Limits.SlowAttemptTimeout,
+            // It can't be retried, so an early timeout would only make its outcome unknown.
+            RawCASRequest => Durations.Max(environment.Limits.AttemptTimeout, environment.Limits.SlowAttemptTimeout),
             _ => environment.Limits.AttemptTimeout,
         };
 

@@ -91,6 +91,55 @@ public sealed class DistributedLockTests
             Assert.Null(_cluster.TxnValue("data"));
         });
 
+    [Theory]
+    [InlineData("stock", false, true, true)]
+    [InlineData("stock", true, true, true)]
+    [InlineData("stock", false, false, true)]
+    [InlineData("order/new", false, true, true)]
+    [InlineData("unread", false, true, false)]
+    [InlineData("unread", false, false, false)]
+    public void Transaction_from_before_the_acquisition_commits_only_on_current_reads(
+        string changed,
+        bool isPessimistic,
+        bool writes,
+        bool conflicts
+    ) =>
+        _time.Run(async () =>
+        {
+            var early = await _link.Client.Transactions.BeginAsync(new() { Pessimistic = isPessimistic });
+            await early.GetAsync("stock");
+            await using (var previous = await _grace.CreateLock("a").AcquireAsync())
+                await WriteAsync(previous, changed);
+
+            var held = await _ada.CreateLock("a").AcquireAsync();
+            Assert.False(await early.ScanPrefixAsync("order/").AnyAsync());
+            if (writes)
+                await early.PutAsync("data", "");
+            var failure = await Record.ExceptionAsync(() => held.CommitAsync(early));
+
+            Assert.Equal(conflicts ? changed : null, ((WriteConflictException?)failure)?.Key.S());
+            Assert.Equal(writes && !conflicts, _cluster.TxnValue("data") is not null);
+        });
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Run_that_acquires_the_lock_before_it_reads_needs_no_validation(bool isPessimistic) =>
+        _time.Run(async () =>
+        {
+            await _link.Client.Transactions.RunAsync(
+                async transaction =>
+                {
+                    await using var held = await _ada.CreateLock("a").AcquireAsync();
+                    await transaction.GetAsync("stock");
+                    await transaction.PutAsync("data", "");
+                    await held.CommitAsync(transaction);
+                },
+                new() { Pessimistic = isPessimistic }
+            );
+            Assert.DoesNotContain(_cluster.KvRequests, sent => sent.Request is CheckReadsRequest);
+        });
+
     [Fact]
     public void Jump_of_the_clock_of_PD_fences_off_a_holder_that_cannot_know_of_it() =>
         _time.Run(async () =>

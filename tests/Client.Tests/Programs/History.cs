@@ -1,3 +1,5 @@
+using TiKvActors.Client.Transactions;
+
 namespace TiKvActors.Client.Tests.Programs;
 
 /// <summary>
@@ -5,23 +7,26 @@ namespace TiKvActors.Client.Tests.Programs;
 /// </summary>
 internal sealed class History
 {
-    public static readonly string[] Keys = ["a", "b", "c", "d", "e", "f", "g", "h"];
+    public const string Counter = "c";
+
+    public static readonly string[] PlainKeys = ["a", "b", "c", "d", "e", "f"];
+
+    /// <summary>The only shards of the counter that the clients choose.</summary>
+    public static readonly string[] Shards =
+    [
+        CounterEncoding.KeyOfShard(Counter, 0).S()!,
+        CounterEncoding.KeyOfShard(Counter, 1).S()!,
+    ];
+
+    public static readonly string[] Keys = [.. PlainKeys.Concat(Shards).Order(StringComparer.Ordinal)];
 
     private readonly List<(string Key, ulong CommitTs, string? Value)> _versions = [];
-
-    /// <summary>The highest commit timestamp so far.</summary>
-    public ulong Newest { get; private set; }
 
     public IEnumerable<ulong> Timestamps => _versions.Select(version => version.CommitTs).Distinct();
 
     /// <param name="writes">The new values; null for a deletion.</param>
-    public void Add(ulong commitTs, IEnumerable<KeyValuePair<string, string?>> writes)
-    {
-        Newest = Math.Max(Newest, commitTs);
+    public void Add(ulong commitTs, IEnumerable<KeyValuePair<string, string?>> writes) =>
         _versions.AddRange(writes.Select(write => (write.Key, commitTs, write.Value)));
-    }
-
-    public ulong NewestOf(string key) => _versions.Where(v => v.Key == key).Max(v => (ulong?)v.CommitTs) ?? 0;
 
     public string? ValueAt(string key, ulong timestamp) =>
         _versions.Where(v => v.Key == key && v.CommitTs <= timestamp).OrderBy(v => v.CommitTs).LastOrDefault().Value;

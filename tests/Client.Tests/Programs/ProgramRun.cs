@@ -1,3 +1,5 @@
+using TiKvActors.Client.Transactions;
+
 namespace TiKvActors.Client.Tests.Programs;
 
 /// <summary>Runs the random transactions of one seed, several at a time, and checks their results.</summary>
@@ -6,6 +8,8 @@ internal sealed class ProgramRun
     private readonly VirtualTime _time = new();
     private readonly FakeCluster _cluster;
     private readonly List<Action> _checks = [];
+    private readonly List<RandomTransaction> _concluded = [];
+    private readonly Dictionary<ITransactionClient, string> _shards = [];
     private int _transactions;
 
     public ProgramRun(int seed)
@@ -24,11 +28,15 @@ internal sealed class ProgramRun
     /// <summary>The calls and their results, for the message of a failure.</summary>
     public List<string> Trace { get; } = [];
 
+    public TimeSpan Now => _time.GetElapsedTime(0);
+
     public bool OneIn(int times) => Random.Next(times) == 0;
 
-    public string AnyKey() => History.Keys[Random.Next(History.Keys.Length)];
+    public string AnyKey() => History.PlainKeys[Random.Next(History.PlainKeys.Length)];
 
-    public void Note(string text) => Trace.Add($"{_time.GetElapsedTime(0).TotalMilliseconds, 7:0} ms  {text}");
+    public Dictionary<string, string?> StoredValues() => History.Keys.ToDictionary(key => key, _cluster.TxnValue);
+
+    public void Note(string text) => Trace.Add($"{Now.TotalMilliseconds, 7:0} ms  {text}");
 
     /// <summary>Returns a token that is occasionally cancelled, immediately or within the given time.</summary>
     public CancellationToken AnyToken(int maxMilliseconds = 40)
@@ -50,6 +58,9 @@ internal sealed class ProgramRun
                 Enumerable.Range(0, Random.Next(1, 5)).Select(i => RunCallerAsync(clients[i % 2].Transactions))
             );
             await Task.Delay(TimeSpan.FromSeconds(1), _time);
+            foreach (var program in _concluded.OrderBy(program => program.CommitTs ?? ulong.MaxValue))
+                program.Replay();
+            _concluded.ForEach(program => program.CheckOutcome());
             _checks.ForEach(check => check());
             Assert.True(
                 Network.HasFaults || _cluster.LockCount == 0,
@@ -61,8 +72,25 @@ internal sealed class ProgramRun
             await CheckStoredValuesAsync(clients[0].Transactions);
         });
 
-    private Task<TikvClient> ConnectAsync() =>
-        _cluster.ConnectAsync(options => options with { ScanPagePairs = 2 }, callTimeout: TimeSpan.FromSeconds(2));
+    private static ulong NewestOf(IEnumerable<RandomTransaction> programs) =>
+        programs.Max(program => program.CommitTs) ?? 0;
+
+    private async Task<TikvClient> ConnectAsync()
+    {
+        var shard = Random.Next(History.Shards.Length);
+        var client = await _cluster.ConnectAsync(
+            options => options with { ScanPagePairs = 2, Random = new FixedShard(shard) },
+            callTimeout: TimeSpan.FromSeconds(2)
+        );
+        _shards[client.Transactions] = History.Shards[shard];
+        return client;
+    }
+
+    private async Task ConcludeAsync(RandomTransaction program, ITransactionClient client)
+    {
+        await program.ConcludeAsync(client);
+        _concluded.Add(program);
+    }
 
     private async Task RunCallerAsync(ITransactionClient client)
     {
@@ -81,18 +109,18 @@ internal sealed class ProgramRun
 
     private async Task BeginAndEndAsync(ITransactionClient client, TransactionOptions options)
     {
-        var acknowledged = History.Newest;
+        var acknowledged = NewestOf(_concluded);
         RandomTransaction program;
         await using (var transaction = await client.BeginAsync(options))
         {
             Assert.True(transaction.StartTimestamp >= acknowledged, "a snapshot lacks an earlier commit");
-            program = NewProgram(transaction, options);
+            program = NewProgram(client, transaction, options);
             await program.RunAsync();
             if (!OneIn(6))
                 await program.EndAsync();
         }
 
-        _checks.Add((await program.ConcludeAsync(client)).Check);
+        await ConcludeAsync(program, client);
     }
 
     private async Task RunWithRetriesAsync(ITransactionClient client, TransactionOptions options)
@@ -102,12 +130,12 @@ internal sealed class ProgramRun
         var failure = await Record.ExceptionAsync(() => client.RunAsync(BodyAsync, options, token));
         runs.LastOrDefault()?.NoteEndOfRun(failure, token);
         foreach (var program in runs)
-            _checks.Add((await program.ConcludeAsync(client)).Check);
+            await ConcludeAsync(program, client);
         Assert.True(runs.SkipLast(1).All(program => program.CommitTs is null), "a committed transaction has run again");
 
         async Task BodyAsync(ITransaction transaction)
         {
-            var program = NewProgram(transaction, options);
+            var program = NewProgram(client, transaction, options);
             runs.Add(program);
             await program.RunAsync();
             if (OneIn(4))
@@ -116,24 +144,36 @@ internal sealed class ProgramRun
         }
     }
 
-    private RandomTransaction NewProgram(ITransaction transaction, TransactionOptions options) =>
-        new(this, $"{(options.Pessimistic ? "P" : "O")}{++_transactions}-{options.Isolation}", transaction, options);
+    private RandomTransaction NewProgram(
+        ITransactionClient client,
+        ITransaction transaction,
+        TransactionOptions options
+    ) =>
+        new(
+            this,
+            $"{(options.Pessimistic ? "P" : "O")}{++_transactions}-{options.Isolation}",
+            transaction,
+            options,
+            _shards[client]
+        );
 
     private async Task ReadCommittedAsync(ITransactionClient client)
     {
         var key = AnyKey();
         // A batch reads a snapshot. A get is linearizable, but has no place among the timestamps of other keys.
         var isBatch = OneIn(2);
-        var acknowledged = isBatch ? History.Newest : History.NewestOf(key);
+        var earlier = _concluded.ToList();
         try
         {
             var value = isBatch ? (await client.BatchGetAsync([key]))[0].S() : await client.GetStringAsync(key);
             _checks.Add(() =>
+            {
+                var acknowledged = NewestOf(earlier.Where(program => isBatch || program.Written.Contains(key)));
                 Assert.True(
                     value == History.ValueAt(key, acknowledged) || History.Writes(key, acknowledged).Contains(value),
                     $"a read of committed values has returned {value ?? "nothing"} for {key}"
-                )
-            );
+                );
+            });
         }
         catch (DeadlineExceededException)
         {
@@ -154,5 +194,10 @@ internal sealed class ProgramRun
                 $"the stores have {string.Join(',', stored)}, not {string.Join(',', expected)}"
             );
         }
+    }
+
+    private sealed class FixedShard(int shard) : Random(1)
+    {
+        public override double NextDouble() => (double)shard / CounterEncoding.Shards;
     }
 }

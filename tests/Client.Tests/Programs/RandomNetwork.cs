@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
@@ -13,6 +14,7 @@ internal sealed class RandomNetwork : IContinuationQueue
 {
     private readonly FakeCluster _cluster;
     private readonly Random _random;
+    private readonly List<(TimeSpan Time, IRegionRequest Request)> _sent = [];
     private bool _isCut;
 
     public RandomNetwork(FakeCluster cluster, Random random)
@@ -59,6 +61,25 @@ internal sealed class RandomNetwork : IContinuationQueue
         }
     }
 
+    /// <summary>
+    /// Returns whether a transaction has tried to lock a key, or has released it, since about a given time.
+    /// </summary>
+    public bool WasLocked(string key, TimeSpan since, ulong except) =>
+        _sent
+            .Where(sent => sent.Time >= since - TimeSpan.FromMilliseconds(30))
+            .Select(sent => LocksOf(sent.Request))
+            .Any(locks => locks.StartTs != except && locks.Keys.Contains(_cluster.TxnKey(key)));
+
+    private static (ulong StartTs, IEnumerable<ByteString> Keys) LocksOf(IRegionRequest request) =>
+        request switch
+        {
+            PrewriteRequest r => (r.StartVersion, r.Mutations.Select(mutation => mutation.Key)),
+            CommitRequest r => (r.StartVersion, r.Keys),
+            BatchRollbackRequest r => (r.StartVersion, r.Keys),
+            PessimisticRollbackRequest r => (r.StartVersion, r.Keys),
+            _ => (0, []),
+        };
+
     private Task<IRegionResponse?> SendAsync(
         string address,
         IRegionRequest request,
@@ -68,6 +89,7 @@ internal sealed class RandomNetwork : IContinuationQueue
     {
         if (HasFaults && _isCut)
             throw new NodeUnreachableException(address, "cut");
+        _sent.Add((_cluster.Time!.GetElapsedTime(0), request));
         var reply = new TaskCompletionSource<IRegionResponse?>();
         delivery.TryMarkSent();
         attempt.Register(() => reply.TrySetCanceled(attempt));

@@ -1,6 +1,9 @@
 namespace TiKvActors.Client.Tests.Programs;
 
-/// <summary>Checks random programs over the whole transaction API against <see cref="TransactionModel"/>.</summary>
+/// <summary>
+/// Checks random programs over the whole transaction API against <see cref="TransactionModel"/> and
+/// <see cref="ConflictModel"/>.
+/// </summary>
 public class RandomProgramTests
 {
     /// <summary>

@@ -1,4 +1,3 @@
-using TiKvActors.Client.Transactions;
 using Effect = System.Action<TiKvActors.Client.Tests.Programs.TransactionModel>;
 
 namespace TiKvActors.Client.Tests.Programs;
@@ -7,7 +6,14 @@ namespace TiKvActors.Client.Tests.Programs;
 /// Makes random calls of one transaction, as a careless application would: it doesn't always await them, and continues
 /// after errors.
 /// </summary>
-internal sealed class RandomTransaction(ProgramRun run, string name, ITransaction transaction, TransactionOptions mode)
+/// <param name="shard">The key to which the transaction's client adds.</param>
+internal sealed class RandomTransaction(
+    ProgramRun run,
+    string name,
+    ITransaction transaction,
+    TransactionOptions mode,
+    string shard
+)
 {
     /// <summary>
     /// The calls in the order in which they were made, each with what its result means for the model.
@@ -15,6 +21,12 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
     private readonly List<Task<Effect?>> _calls = [];
 
     private readonly List<Savepoint> _savepoints = [];
+    private readonly ConflictModel _conflicts = new(name, mode);
+    private readonly TimeSpan _began = run.Now;
+    private TransactionModel? _model;
+
+    /// <summary>True if concurrent calls wait for each other, which needs the clock to advance.</summary>
+    private bool _takesTurns = mode.Pessimistic;
     private int _running;
     private bool _hasEndedWithRunningCalls;
     private bool _hasRolledBack;
@@ -23,6 +35,9 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
     private ulong _deadline = ulong.MaxValue;
 
     public ulong? CommitTs { get; private set; }
+
+    /// <summary>The keys that the transaction writes; empty until <see cref="Replay"/>.</summary>
+    public IEnumerable<string> Written => _model?.Writes.Keys ?? [];
 
     public async Task RunAsync()
     {
@@ -54,11 +69,9 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
             _deadline = transaction.StartTimestamp + ((ulong)run.Random.Next(300) << 18);
         NoteRunningCalls();
         var token = run.AnyToken();
-        NoteOutcome(
-            "commit",
-            await Record.ExceptionAsync(() => transaction.CommitBeforeAsync(_deadline, token)),
-            token
-        );
+        var failure = await Record.ExceptionAsync(() => transaction.CommitBeforeAsync(_deadline, token));
+        _conflicts.Conflict ??= failure as WriteConflictException;
+        NoteOutcome("commit", failure, token);
     }
 
     /// <summary>Must be called just before a commit.</summary>
@@ -70,27 +83,42 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
             NoteOutcome("run", failure, token);
     }
 
-    /// <summary>
-    /// Waits for all calls of the ended transaction, and adds its writes to the history if it is committed.
-    /// </summary>
-    public async Task<TransactionModel> ConcludeAsync(ITransactionClient client)
+    /// <summary>Waits for all calls of the ended transaction, and finds out whether it is committed.</summary>
+    public async Task ConcludeAsync(ITransactionClient client)
     {
         for (var i = 0; i < _calls.Count; i++)
             await _calls[i];
         CommitTs = _isUndetermined ? await FindOutcomeAsync(client) : transaction.CommitTimestamp;
-        var model = new TransactionModel(name, mode, ((Transaction)transaction).ReadTimestamp, CommitTs, run.History);
+    }
+
+    /// <summary>Checks the results of the calls, and adds the commit to a history that has all earlier ones.</summary>
+    public void Replay()
+    {
+        // A transaction may have failed because its locks were lost. The stores' values then say nothing about them.
+        if (mode.Pessimistic && CommitTs is null && run.Network.HasFaults && !_isReportedCommitted)
+            return;
+        _model = new TransactionModel(name, mode, transaction.ReadTimestamp, CommitTs, run.History);
         foreach (var call in _calls)
-            (await call)?.Invoke(model);
+            call.Result?.Invoke(_model);
         if (CommitTs is not { } commitTs)
         {
-            Assert.False(_isReportedCommitted && model.HasKeys, $"{name} has succeeded without a commit");
-            return model;
+            Assert.False(_isReportedCommitted && _model.HasKeys, $"{name} has succeeded without a commit");
+            return;
         }
 
         Assert.True(_isReportedCommitted || _isUndetermined, $"{name} has failed, but is committed");
         Assert.True(commitTs < _deadline, $"{name} is committed after its deadline");
-        run.History.Add(commitTs, model.Writes);
-        return model;
+        run.History.Add(commitTs, _model.Writes);
+    }
+
+    /// <summary>Checks the commit or the conflict against the complete history.</summary>
+    public void CheckOutcome()
+    {
+        _model?.CheckCommit();
+        if (!run.Network.HasFaults)
+            _conflicts.Check(transaction.ReadTimestamp, run.History, key =>
+                run.Network.WasLocked(key, _began, except: transaction.StartTimestamp)
+            );
     }
 
     private void NoteOutcome(string call, Exception? failure, CancellationToken token)
@@ -139,9 +167,9 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
     private Task MakeAnyCallAsync()
     {
         var key = run.AnyKey();
-        var keys = run.Random.GetItems(History.Keys, run.Random.Next(4));
+        var keys = run.Random.GetItems(History.PlainKeys, run.Random.Next(4));
         var value = run.OneIn(10) ? "" : $"{name}.{_calls.Count}";
-        return run.Random.Next(16) switch
+        return run.Random.Next(21) switch
         {
             < 3 => CallAsync($"get {key}", token => GetAsync(key, token)),
             3 => CallAsync($"batch get {string.Concat(keys)}", token => BatchGetAsync(keys, token)),
@@ -151,6 +179,12 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
             10 => CallAsync($"insert {key}={value}", token => InsertAsync(key, value, token)),
             11 => CallAsync($"lock {key}", token => LockAsync([key], token)),
             12 => CallAsync($"lock {string.Concat(keys)}", token => LockAsync(keys, token)),
+            13 => CallAsync($"delete range from {key}", token => DeleteRangeAsync(key, token)),
+            < 16 => CallAsync("add to counter", AddAsync),
+            16 => CallAsync("get counter", GetCounterAsync),
+            17 when mode.Pessimistic => CallAsync($"lock available from {key}", token =>
+                LockAvailableAsync(key, token)
+            ),
             _ => UseSavepointAsync(),
         };
     }
@@ -171,11 +205,17 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
             {
                 var effect = await call(token);
                 Assert.True(transaction.IsOpen, $"{name} has ended, but its {what} succeeds");
-                return effect;
+                var stored = run.StoredValues();
+                return model =>
+                {
+                    model.Stored = stored;
+                    effect(model);
+                };
             }
             catch (Exception e) when (MayEndAnyCall(e, token))
             {
                 run.Note($"{name} {what}: {e.GetType().Name}");
+                _conflicts.Conflict ??= e as WriteConflictException;
                 return null;
             }
             finally
@@ -187,18 +227,21 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
 
     private async Task<Effect> GetAsync(string key, CancellationToken token)
     {
+        _conflicts.Read(key);
         var value = await transaction.GetStringAsync(key, token);
         return model => model.Read(key, value);
     }
 
     private async Task<Effect> BatchGetAsync(string[] keys, CancellationToken token)
     {
+        _conflicts.Read(keys);
         var pairs = keys.Zip(await transaction.BatchGetAsync(keys, token)).ToList();
         return model => pairs.ForEach(pair => model.Read(pair.First, pair.Second.S()));
     }
 
     private async Task<Effect> LockAsync(string[] keys, CancellationToken token)
     {
+        _conflicts.Lock(keys);
         TimeSpan? wait = run.OneIn(2) ? null : TimeSpan.FromMilliseconds(run.Random.Next(3) * 50);
         var pairs = keys.Zip(await transaction.LockAsync([.. keys], wait, token)).ToList();
         return model => pairs.ForEach(pair => model.Lock(pair.First, pair.Second.S()));
@@ -206,12 +249,14 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
 
     private async Task<Effect> WriteAsync(string key, string? value, CancellationToken token)
     {
+        _conflicts.Write(key);
         await (value is null ? transaction.DeleteAsync(key, token) : transaction.PutAsync(key, value, token));
         return model => model.Write(key, value);
     }
 
     private async Task<Effect> InsertAsync(string key, string value, CancellationToken token)
     {
+        _conflicts.Write(key);
         try
         {
             await transaction.InsertAsync(key, value, token);
@@ -219,14 +264,57 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
         }
         catch (KeyExistsException)
         {
-            return model => model.ReadExistence(key, exists: true);
+            return model => model.RefuseInsert(key);
         }
+    }
+
+    private async Task<Effect> DeleteRangeAsync(string start, CancellationToken token)
+    {
+        _takesTurns = true;
+        var (range, end) = AnyRangeFrom(start);
+        _conflicts.Read(range);
+        _conflicts.Write(range);
+        var count = await transaction.DeleteRangeAsync(start, end, token);
+        return model => model.DeleteRange(range, count);
+    }
+
+    private async Task<Effect> AddAsync(CancellationToken token)
+    {
+        _takesTurns = true;
+        var amount = run.Random.Next(1, 1000);
+        _conflicts.Lock(shard);
+        await transaction.AddToCounterAsync(History.Counter, amount, token);
+        return model => model.Add(shard, amount);
+    }
+
+    private async Task<Effect> GetCounterAsync(CancellationToken token)
+    {
+        _conflicts.Read(History.Shards);
+        var sum = await transaction.GetCounterAsync(History.Counter, token);
+        return model => model.ReadCounter(sum);
+    }
+
+    private async Task<Effect> LockAvailableAsync(string start, CancellationToken token)
+    {
+        var (range, end) = AnyRangeFrom(start);
+        var limit = run.Random.Next(1, 3);
+        var pairs = (await transaction.LockAvailableAsync(new KeyRange(start, end), limit, token)).ToList();
+        var keys = pairs.ConvertAll(pair => pair.KeyString);
+        Assert.Equal(range.Intersect(keys).Take(limit), keys);
+        return model => pairs.ForEach(pair => model.LockAvailable(pair.KeyString, pair.ValueString));
+    }
+
+    private (List<string> Keys, string End) AnyRangeFrom(string start)
+    {
+        var rest = History.Keys.SkipWhile(key => key != start).ToList();
+        var count = run.Random.Next(1, 8);
+        return count < rest.Count ? (rest[..count], rest[count]) : (rest, "");
     }
 
     private async Task<Effect> ScanAsync(string start, CancellationToken token)
     {
-        var range = History.Keys.SkipWhile(key => key != start).Take(run.Random.Next(1, 8)).ToList();
-        var end = range[^1] == History.Keys[^1] ? "" : $"{(char)(range[^1][0] + 1)}";
+        var (range, end) = AnyRangeFrom(start);
+        _conflicts.Read(range);
         var options = new ScanOptions
         {
             Reverse = run.OneIn(2),
@@ -269,7 +357,7 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
                 return Task.FromResult<Effect>(model => model.SetSavepoint(added));
             }
 
-            if (!mode.Pessimistic && transaction is { IsOpen: true, PrimaryKey: not null } && run.OneIn(3))
+            if (!_takesTurns && transaction is { IsOpen: true, PrimaryKey: not null } && run.OneIn(3))
                 WriteOnSeveralThreads();
             var index = run.Random.Next(_savepoints.Count);
             var earlier = _savepoints[index];

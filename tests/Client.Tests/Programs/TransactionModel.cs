@@ -1,13 +1,14 @@
 using System.Collections.Immutable;
+using System.Globalization;
 
 namespace TiKvActors.Client.Tests.Programs;
 
 /// <summary>
-/// What <see cref="ITransaction"/> promises. The model is told the results of a transaction's calls, in the order in
-/// which they were made. Most results depend on other transactions, so <see cref="Check"/> judges them when all have
-/// ended.
+/// What each read of a transaction sees, and when it must not commit (docs/concepts/transactions.md, "The model"). The
+/// model is told the results of the successful calls, in the order in which they were made.
 /// </summary>
 /// <param name="commitTs">Null if the transaction is not committed.</param>
+/// <param name="history">Has all earlier commits.</param>
 internal sealed class TransactionModel(
     string name,
     TransactionOptions mode,
@@ -16,16 +17,13 @@ internal sealed class TransactionModel(
     History history
 )
 {
-    private readonly List<Action> _checks = [];
     private readonly HashSet<string> _read = [];
-    private readonly HashSet<string> _readFromSnapshot = [];
-    private readonly HashSet<string> _locked = [];
 
-    /// <summary>
-    /// The values of the keys that were locked pessimistically before any read. They may be newer than the snapshot.
-    /// </summary>
+    /// <summary>The locked keys that nobody else may write between the snapshot and the commit.</summary>
+    private readonly HashSet<string> _unchanged = [];
+
+    /// <summary>The latest values of the keys that are locked pessimistically.</summary>
     private readonly Dictionary<string, string?> _latest = [];
-
     private readonly Dictionary<
         Savepoint,
         (ImmutableDictionary<string, string?>, ImmutableHashSet<string>)
@@ -37,27 +35,33 @@ internal sealed class TransactionModel(
     public ImmutableDictionary<string, string?> Writes { get; private set; } =
         ImmutableDictionary<string, string?>.Empty;
 
-    public bool HasKeys => Writes.Count + _locked.Count > 0;
+    /// <summary>
+    /// What the stores had at the end of the present call. Only a transaction that has failed needs it.
+    /// </summary>
+    public IReadOnlyDictionary<string, string?> Stored { get; set; } = new Dictionary<string, string?>();
 
-    public void Read(string key, string? value) =>
-        ExpectValue(key, expected => expected == value, $"has read {value ?? "nothing"}");
+    public bool HasKeys => Writes.Count + _unchanged.Count + _latest.Count > 0;
+
+    public void Read(string key, string? value) => Expect(ValueOf(key), value, $"the value of {key}");
 
     public void ReadExistence(string key, bool exists) =>
-        ExpectValue(
-            key,
-            expected => (expected is not null) == exists,
-            exists ? "has found a value" : "has found no value"
-        );
+        Expect(ValueOf(key) is not null, exists, $"the existence of {key}");
+
+    public void ReadCounter(long sum)
+    {
+        ExpectInSnapshot(History.Shards);
+        Expect(History.Shards.Sum(shard => Number(ValueOf(shard))), sum, "the counter");
+    }
 
     public void Write(string key, string? value)
     {
-        if (mode.Pessimistic)
-            _locked.Add(key);
+        TakeLock(key, isWrite: true);
         Writes = Writes.SetItem(key, value);
     }
 
     public void Insert(string key, string value)
     {
+        TakeLock(key, isWrite: true);
         if (mode.Pessimistic || Writes.ContainsKey(key))
             ReadExistence(key, exists: false);
         else
@@ -65,33 +69,53 @@ internal sealed class TransactionModel(
         Write(key, value);
     }
 
+    public void RefuseInsert(string key)
+    {
+        TakeLock(key, isWrite: true);
+        ReadExistence(key, exists: true);
+    }
+
+    public void DeleteRange(List<string> range, int count)
+    {
+        var present = range.FindAll(key => ValueOf(key) is not null);
+        Expect(present.Count, count, "the number of deleted keys");
+        present.ForEach(key => Write(key, null));
+    }
+
+    public void Add(string shard, long amount)
+    {
+        TakeLock(shard, isWrite: false);
+        var before = TryFindOwn(shard, out var own) ? own : history.ValueAt(shard, readTs);
+        Writes = Writes.SetItem(shard, $"{Number(before) + amount}");
+    }
+
     public void Lock(string key, string? value)
     {
-        if (_locked.Add(key) && mode.Pessimistic && !_read.Contains(key))
-            _latest[key] = value;
-        else
-            Read(key, value);
+        TakeLock(key, isWrite: false);
+        if (!mode.Pessimistic)
+            _unchanged.Add(key);
+        Read(key, value);
+    }
+
+    public void LockAvailable(string key, string value)
+    {
+        Assert.False(_latest.ContainsKey(key), $"{name} has found its own key {key} available");
+        _unchanged.Add(key);
+        Lock(key, value);
     }
 
     public void SetSavepoint(Savepoint savepoint) => _savepoints[savepoint] = (Writes, _inserted);
 
     public void RollBackTo(Savepoint savepoint) => (Writes, _inserted) = _savepoints[savepoint];
 
-    public void Check()
+    /// <summary>Checks that the transaction was allowed to commit. The history must be complete.</summary>
+    public void CheckCommit()
     {
-        _checks.ForEach(check => check());
         if (commitTs is not { } committed)
             return;
         foreach (var key in _inserted)
             Assert.True(history.ValueAt(key, committed - 1) is null, $"{name} has inserted {key}, which existed");
-        foreach (var (key, value) in _latest)
-            Assert.True(
-                history.ValueAt(key, committed - 1) == value,
-                $"{name} has locked {key}, but {value} was not its latest value"
-            );
-        if (mode.Isolation == TransactionIsolation.Serializable)
-            CheckReads(committed);
-        foreach (var key in _locked.Union(Writes.Keys).Except(_latest.Keys))
+        foreach (var key in mode.Pessimistic ? _unchanged : _unchanged.Union(Writes.Keys))
         {
             var own = Writes.ContainsKey(key) ? 1 : 0;
             Assert.True(
@@ -99,14 +123,11 @@ internal sealed class TransactionModel(
                 $"{name} is committed, although {key} had changed"
             );
         }
-    }
 
-    /// <summary>
-    /// Compares values, because a transaction that inserts a key and deletes it again changes nothing.
-    /// </summary>
-    private void CheckReads(ulong committed)
-    {
-        foreach (var key in _readFromSnapshot.Except(Writes.Keys))
+        if (mode.Isolation != TransactionIsolation.Serializable)
+            return;
+        // Compare values, because a transaction that inserts a key and deletes it again changes nothing.
+        foreach (var key in _read.Except(Writes.Keys))
         {
             var read = history.ValueAt(key, readTs);
             Assert.True(
@@ -116,16 +137,36 @@ internal sealed class TransactionModel(
         }
     }
 
-    private void ExpectValue(string key, Func<string?, bool> isRight, string what)
+    private static long Number(string? value) => long.Parse(value ?? "0", CultureInfo.InvariantCulture);
+
+    private void TakeLock(string key, bool isWrite)
     {
-        _read.Add(key);
-        var isOwn = Writes.TryGetValue(key, out var own) || _latest.TryGetValue(key, out own);
-        if (!isOwn)
-            _readFromSnapshot.Add(key);
-        _checks.Add(() =>
-        {
-            var expected = isOwn ? own : history.ValueAt(key, readTs);
-            Assert.True(isRight(expected), $"{name} {what} for {key}, whose value for it is {expected ?? "nothing"}");
-        });
+        if (!mode.Pessimistic || _latest.ContainsKey(key))
+            return;
+        _latest[key] = commitTs is { } committed ? history.ValueAt(key, committed - 1) : Stored[key];
+        if (_read.Contains(key) || (isWrite && _read.Count > 0))
+            _unchanged.Add(key);
     }
+
+    private bool TryFindOwn(string key, out string? value) =>
+        Writes.TryGetValue(key, out value) || _latest.TryGetValue(key, out value);
+
+    private string? ValueOf(string key)
+    {
+        if (TryFindOwn(key, out var own))
+            return own;
+        ExpectInSnapshot(History.PlainKeys);
+        _read.Add(key);
+        return history.ValueAt(key, readTs);
+    }
+
+    /// <summary>A read must not miss a commit that a lock has encountered.</summary>
+    private void ExpectInSnapshot(string[] keys)
+    {
+        foreach (var key in keys.Where(_latest.ContainsKey))
+            Expect(_latest[key], history.ValueAt(key, readTs), $"the snapshot's value of the locked key {key}");
+    }
+
+    private void Expect<T>(T expected, T actual, string what) =>
+        Assert.True(Equals(expected, actual), $"{name}: {what} is '{actual}', not '{expected}'");
 }

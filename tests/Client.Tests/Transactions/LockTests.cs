@@ -155,6 +155,7 @@ public class LockTests
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
         await using var transaction = await client.BeginAsync(_pessimistic);
+        await transaction.GetAsync("b");
         _cluster.PutTxn("a", "newer");
         await Assert.ThrowsAsync<WriteConflictException>(() => transaction.PutAsync("a".B(), "mine".B()));
     }
@@ -465,6 +466,7 @@ public class LockTests
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
         await using var transaction = await client.BeginAsync(_pessimistic);
+        await transaction.GetAsync("b");
         await transaction.PutAsync("b".B(), "half".B());
         await client.RunAsync(other => other.PutAsync("a".B(), "other".B()));
         await Assert.ThrowsAsync<WriteConflictException>(() => transaction.PutAsync("a".B(), "half".B()));
@@ -483,6 +485,7 @@ public class LockTests
         await client.RunAsync(
             async transaction =>
             {
+                await transaction.GetAsync("b");
                 await transaction.PutAsync("b".B(), $"{++runs}".B());
                 if (runs == 1)
                     await client.RunAsync(other => other.PutAsync("a".B(), "other".B()));

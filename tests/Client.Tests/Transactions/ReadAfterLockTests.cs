@@ -43,8 +43,7 @@ public sealed class ReadAfterLockTests
                     await transaction.PutAsync($"room/{transaction.StartTimestamp}", "");
             });
             Assert.Equal(1, await (await BeginAsync()).ScanPrefixAsync("room/").CountAsync());
-            if (isolation == TransactionIsolation.Snapshot)
-                Assert.Equal(Callers, runs);
+            Assert.Equal(Callers, runs);
         });
 
     [Theory]
@@ -80,6 +79,35 @@ public sealed class ReadAfterLockTests
             var conflict = await Assert.ThrowsAsync<WriteConflictException>(() => _reads[read](transaction));
             Assert.Equal("guard", conflict.Key.S());
             Assert.False(transaction.IsOpen);
+        });
+
+    [Fact]
+    public void Serializable_commit_does_not_conflict_with_a_write_that_it_has_seen() =>
+        _time.Run(async () =>
+        {
+            var client = (await _cluster.ConnectAsync()).Transactions;
+            var transaction = await client.BeginAsync(
+                _pessimistic with
+                {
+                    Isolation = TransactionIsolation.Serializable,
+                }
+            );
+            ChangeRowAndGuard();
+            await transaction.LockAsync("guard");
+            Assert.Equal("new", await _reads["scan"](transaction));
+            await transaction.PutAsync("row 2", "");
+            await transaction.CommitAsync();
+        });
+
+    [Fact]
+    public void Write_before_the_first_read_moves_the_snapshot() =>
+        _time.Run(async () =>
+        {
+            var transaction = await BeginAsync();
+            ChangeRowAndGuard();
+            await transaction.PutAsync("guard", "own");
+            Assert.Equal("new", await transaction.GetStringAsync("row"));
+            await transaction.CommitAsync();
         });
 
     [Fact]

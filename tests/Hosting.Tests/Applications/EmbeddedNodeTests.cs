@@ -67,13 +67,26 @@ public sealed class EmbeddedNodeTests : IDisposable
     }
 
     [Fact]
-    public async Task Client_that_is_used_before_the_host_starts_starts_the_node()
+    public async Task Client_that_is_used_before_the_host_starts_starts_the_node_and_waits_for_it()
     {
+        var timeout = TimeSpan.FromSeconds(8);
+        using var host = _application.Build(services =>
+            services.AddTikvNode(node =>
+            {
+                _application.Place(node);
+                node.Client.CallTimeout = timeout;
+            })
+        );
+        Task<string?> reading;
         using (var unstarted = _application.Build(services => services.AddTikvNode(_application.Place)))
+        {
             await unstarted.Services.GetRequiredService<TikvService>().Client.Raw.PutAsync("seed", "sown");
+            // The second node waits for the first one's directory, for longer than the call's timeout.
+            reading = host.Services.GetRequiredService<ITikvClient>().Raw.GetStringAsync("seed");
+            await Task.Delay(timeout);
+        }
 
-        using var host = _application.Build(services => services.AddTikvNode(_application.Place));
-        Assert.Equal("sown", await host.Services.GetRequiredService<ITikvClient>().Raw.GetStringAsync("seed"));
+        Assert.Equal("sown", await reading);
         await host.StartAsync();
         await host.StopAsync();
         Assert.True(host.Services.GetRequiredService<TikvService>().System.WhenTerminated.IsCompleted);

@@ -85,6 +85,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
         if (_parts is not null)
             return;
         call.ThrowIfEnded();
+        await call.WaitUntimedAsync(_transport.WaitForStartupAsync(call.Cancellation)).ConfigureAwait(false);
         try
         {
             await ShareAttemptAsync()

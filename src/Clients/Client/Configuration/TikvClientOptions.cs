@@ -74,15 +74,15 @@ public sealed record TikvClientOptions : IBindableOptions
     public TimeSpan CallTimeout { get; set; } = TimeSpan.FromSeconds(20);
 
     /// <summary>
-    /// The timeout of one attempt of a get, put, delete, batch or compare-and-swap. The client then tries another
-    /// replica, and waits twice as long if it returns to the same one. Queueing on the stream to a busy store does not
+    /// The timeout of the first attempt of a get, put, delete or batch. The client then tries another replica, and
+    /// doubles the timeout each time that it returns to the same one. Queueing on the stream to a busy store does not
     /// count. A large request gets 2 s more for each MiB.
     /// </summary>
     public TimeSpan AttemptTimeout { get; set; } = TimeSpan.FromSeconds(3);
 
     /// <summary>
     /// The timeout of one attempt of a call whose work grows with the data: a page of a scan, a range delete, a
-    /// checksum or a split.
+    /// checksum or a split. Also that of a compare-and-swap, which cannot be retried.
     /// </summary>
     public TimeSpan SlowAttemptTimeout { get; set; } = TimeSpan.FromSeconds(15);
 

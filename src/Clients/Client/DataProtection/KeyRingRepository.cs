@@ -18,12 +18,17 @@ internal sealed class KeyRingRepository(IRawClient raw, string key) : IXmlReposi
     /// <summary>The difference between servers' clocks that Data Protection tolerates.</summary>
     private static readonly TimeSpan _clockSkew = TimeSpan.FromMinutes(5);
 
+    /// <summary>
+    /// ASP.NET Core preloads the ring at startup, when a call would wait minutes for an embedded node.
+    /// </summary>
+    private static readonly TimeSpan _maxLoadTime = TimeSpan.FromSeconds(25);
+
     /// <summary>The length of the ring at this instance's last read or write.</summary>
     private volatile int _knownElements = int.MaxValue;
 
     public IReadOnlyCollection<XElement> GetAllElements()
     {
-        var elements = Parse(SyncOverAsync.Wait(raw.GetAsync(key)));
+        var elements = Parse(SyncOverAsync.Wait(raw.GetAsync(key).WaitAsync(_maxLoadTime)));
         _knownElements = elements.Count;
         return elements;
     }

@@ -16,7 +16,7 @@ internal enum LockMode
 /// <param name="Id">
 /// The same in all attempts of an acquisition, so that an attempt recognizes one whose response was lost.
 /// </param>
-/// <param name="Token">The fencing token: the start timestamp of the transaction that granted the lock.</param>
+/// <param name="Token">The fencing token: the read timestamp of the transaction that granted the lock.</param>
 /// <param name="Expires">The time of PD from which others may take the lock.</param>
 internal sealed record LockHolder(Guid Id, string Owner, LockMode Mode, long Token, DateTimeOffset Expires);
 

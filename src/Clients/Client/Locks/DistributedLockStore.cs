@@ -171,10 +171,10 @@ internal sealed partial class DistributedLockStore(
             {
                 var requestedAt = LeaseClockReading.Read(options.TimeProvider);
                 var before = Parse(await transaction.GetAsync(_key, cancellationToken).ConfigureAwait(false));
-                var after = step(before, (long)transaction.StartTimestamp, TimeOf(transaction.StartTimestamp));
+                var after = step(before, (long)transaction.ReadTimestamp, TimeOf(transaction.ReadTimestamp));
                 if (ReferenceEquals(after, before))
                     return null;
-                if (after.Holders.Length > 0 || after.WriterWaitsUntil > TimeOf(transaction.StartTimestamp))
+                if (after.Holders.Length > 0 || after.WriterWaitsUntil > TimeOf(transaction.ReadTimestamp))
                     await transaction
                         .PutAsync(
                             _key,

@@ -1,4 +1,5 @@
 using Medallion.Threading;
+using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Common;
 
@@ -70,7 +71,8 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
     /// <summary>
     /// Commits a transaction only while the lock is held. The next holder sees the transaction's writes, or they never
     /// happen. That holds through pauses, delayed requests and clock jumps. May be called in
-    /// <see cref="ITransactionClient.RunAsync"/>.
+    /// <see cref="ITransactionClient.RunAsync"/>. If the transaction's snapshot is older than the acquisition, the
+    /// commit conflicts unless all that it has read is unchanged.
     /// </summary>
     /// <param name="transaction">An open transaction in the lock's cluster. It has ended afterwards.</param>
     /// <exception cref="LockLostException">The lock is lost or released; nothing was written.</exception>
@@ -86,6 +88,7 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
 
         try
         {
+            RequireCurrentReads(transaction);
             var deadline = (ulong)TimestampLayout.Compose(expires.ToUnixTimeMilliseconds(), 0);
             await transaction.CommitBeforeAsync(deadline, cancellationToken).ConfigureAwait(false);
         }
@@ -173,6 +176,19 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
             Schedule(_renewal, Key.Options.Renewal - Key.AgeOf(_grant));
             Schedule(_expiry, Key.TimeLeft(_grant));
         }
+    }
+
+    /// <summary>The fencing token is a timestamp whose snapshot has all commits of earlier holders.</summary>
+    private void RequireCurrentReads(ITransaction transaction)
+    {
+        var isOlder = transaction.ReadTimestamp != 0 && transaction.ReadTimestamp < (ulong)FencingToken;
+        if (!isOlder || (transaction is Transaction own && own.TryRequireCurrentReads()))
+            return;
+        transaction.RollBack();
+        throw new TxnRetryableException(
+            $"the transaction is older than the acquisition of the lock \"{Key.Name}\", and its reads cannot be "
+                + "validated: begin it after the acquisition"
+        );
     }
 
     /// <returns>The end of the lease; null if the lock is not held.</returns>

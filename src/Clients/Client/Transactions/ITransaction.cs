@@ -20,11 +20,16 @@ namespace TiKvActors.Client;
 public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
 {
     /// <summary>
-    /// The snapshot's timestamp. It also identifies the transaction, for example in errors of other transactions. In
-    /// <see cref="ITransactionClient.RunAsync{T}"/>, it is 0 until the transaction's first read. A pessimistic lock
-    /// before the first read can move the snapshot to a later time; this timestamp stays the same.
+    /// The timestamp that identifies the transaction, for example in errors of other transactions. In
+    /// <see cref="ITransactionClient.RunAsync{T}"/>, it is 0 until the transaction's first read or lock.
     /// </summary>
     ulong StartTimestamp { get; }
+
+    /// <summary>
+    /// The snapshot's timestamp, which is final after the first read of the snapshot, and may be 0 before. It is above
+    /// <see cref="StartTimestamp"/> if the transaction has had to queue for a key.
+    /// </summary>
+    ulong ReadTimestamp { get; }
 
     /// <summary>
     /// The commit timestamp. Null until the transaction is committed, and if it has written and locked nothing.
@@ -32,8 +37,9 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     ulong? CommitTimestamp { get; }
 
     /// <summary>
-    /// The first key that the transaction has written or locked; null if none. The record of this key decides whether
-    /// the transaction is committed (<see cref="ITransactionClient.FindOutcomeAsync"/>).
+    /// The first key that the transaction has written or locked, or that a retry has locked for it; null if none. The
+    /// record of this key decides whether the transaction is committed
+    /// (<see cref="ITransactionClient.FindOutcomeAsync"/>).
     /// </summary>
     byte[]? PrimaryKey { get; }
 
@@ -74,8 +80,8 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
 
     /// <summary>
     /// Adds to a counter that many transactions change concurrently (<see cref="TikvExtensions.GetCounterAsync"/>). A
-    /// counter is the sum of up to 1,024 keys, which begin with its own key. Each transaction locks and writes a random
-    /// one of them, so additions seldom conflict. Await the call before you read the counter.
+    /// counter is the sum of up to 1,024 keys, which begin with its own key. Each transaction writes a random
+    /// one of them, so additions seldom conflict.
     /// </summary>
     /// <param name="amount">May be negative.</param>
     /// <exception cref="OverflowException">That key's part of the sum would not fit a <see cref="long"/>.</exception>

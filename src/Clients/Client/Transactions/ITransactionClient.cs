@@ -15,8 +15,8 @@ public interface ITransactionClient : IKeyReader
 {
     /// <summary>
     /// Runs a transaction and commits it. Its snapshot is taken at its first read. If the transaction conflicts with
-    /// others, it runs again with a new snapshot, until the call timeout is over. Transactions of this client that have
-    /// conflicted over the same key run sequentially.
+    /// others, it runs again with a new snapshot, until the call timeout is over. Retries queue for the key or the
+    /// range over which they have conflicted, and lock keys that keep conflicting before they take their snapshots.
     /// <para>
     /// <paramref name="body"/> may run more than once, so its only effects should be those of the transaction. It may
     /// commit or roll back on its own. After a commit, or if the outcome of a commit is unknown, it does not run again.

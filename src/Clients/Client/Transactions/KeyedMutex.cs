@@ -9,11 +9,19 @@ internal sealed class KeyedMutex<TKey>(IContinuationQueue callers, TimeProvider 
     /// <summary>The waiting callers, for each key that some caller holds.</summary>
     private readonly Dictionary<TKey, Queue<TaskCompletionSource>> _byKey = [];
 
-    /// <returns>The first of the keys that has a queue; null if none.</returns>
-    public TKey? Find(IEnumerable<TKey> keys)
+    public bool IsEmpty
+    {
+        get
+        {
+            lock (_byKey)
+                return _byKey.Count == 0;
+        }
+    }
+
+    public bool IsHeld(TKey key)
     {
         lock (_byKey)
-            return _byKey.Count == 0 ? null : keys.FirstOrDefault(_byKey.ContainsKey);
+            return _byKey.ContainsKey(key);
     }
 
     /// <returns>

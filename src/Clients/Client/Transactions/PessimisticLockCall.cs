@@ -22,6 +22,7 @@ internal sealed record AcquiredLock(ByteString? Value, ulong ForUpdateTs);
 /// <param name="wait">
 /// How long to wait for the locks of other transactions. 0: not at all. Null: as long as the call may last.
 /// </param>
+/// <param name="loadsValues">False: an existing key's value may be empty.</param>
 /// <param name="onWait">Called with a key whose pessimistic lock the transaction has to wait for.</param>
 internal sealed class PessimisticLockCall(
     TxnContext cluster,
@@ -31,6 +32,7 @@ internal sealed class PessimisticLockCall(
     ByteString primary,
     IReadOnlyList<KeyToLock> wanted,
     TimeSpan? wait,
+    bool loadsValues,
     Action<ByteString> onWait
 )
 {
@@ -53,7 +55,7 @@ internal sealed class PessimisticLockCall(
     /// the new value. Otherwise, every commit would wake all waiting transactions sequentially, only to let them start
     /// again. Stores support this for single keys only.
     /// </summary>
-    private readonly bool _isForced = wanted is [{ MustBeUnchanged: false }];
+    private bool _isForced;
 
     /// <summary>The timestamp as of which the present attempt locks its keys.</summary>
     private ulong _forUpdateTs;
@@ -75,18 +77,35 @@ internal sealed class PessimisticLockCall(
         var latest = items.Where(item => !wanted[item.Index].MustBeUnchanged).ToList();
         if (latest.Count == 0 || !await TryAsync(unchanged, readTs).ConfigureAwait(false))
             throw _conflict!;
-        while (true)
+        await LockLatestAsync([.. latest.OrderBy(item => item.RequestKey, ByteStringComparer.Instance)])
+            .ConfigureAwait(false);
+        return _taken;
+    }
+
+    /// <summary>
+    /// Locks the latest versions. Several hot keys may never be free at the same time, so a batch that fails is halved,
+    /// until each hot key waits in its own queue.
+    /// </summary>
+    /// <param name="items">In key order, so that two such calls don't deadlock.</param>
+    private async Task LockLatestAsync(List<BatchKey> items)
+    {
+        do
         {
             var now = await cluster.TimestampAsync(call).ConfigureAwait(false);
-            if (await TryAsync(latest, now).ConfigureAwait(false))
-                return _taken;
-        }
+            if (await TryAsync(items, now).ConfigureAwait(false))
+                return;
+        } while (items.Count == 1);
+
+        var half = items.Count / 2;
+        await LockLatestAsync(items[..half]).ConfigureAwait(false);
+        await LockLatestAsync(items[half..]).ConfigureAwait(false);
     }
 
     /// <returns>False if a key was written after <paramref name="forUpdateTs"/>.</returns>
     private async Task<bool> TryAsync(IReadOnlyList<BatchKey> items, ulong forUpdateTs)
     {
         _forUpdateTs = forUpdateTs;
+        _isForced = items is [var only] && !wanted[only.Index].MustBeUnchanged;
         _conflict = null;
         await cluster.Shares.RunAsync(call, items, LockAsync, hasLargeResponses: true).ConfigureAwait(false);
         return _conflict is null;
@@ -154,12 +173,15 @@ internal sealed class PessimisticLockCall(
         {
             var result = response.Results[0];
             _forUpdateTs = Math.Max(_forUpdateTs, result.LockedWithConflictTs);
-            _taken[0] = new AcquiredLock(result.Existence ? result.Value : null, _forUpdateTs);
+            _taken[share[0].Index] = new AcquiredLock(result.Existence ? result.Value : null, _forUpdateTs);
             return;
         }
 
         for (var i = 0; i < share.Count; i++)
-            _taken[share[i].Index] = new AcquiredLock(response.NotFounds[i] ? null : response.Values[i], _forUpdateTs);
+        {
+            var value = loadsValues ? response.Values[i] : ByteString.Empty;
+            _taken[share[i].Index] = new AcquiredLock(response.NotFounds[i] ? null : value, _forUpdateTs);
+        }
     }
 
     private TimeSpan RemainingWait
@@ -182,7 +204,8 @@ internal sealed class PessimisticLockCall(
             WaitTimeout = storeWait == TimeSpan.Zero ? -1 : (long)Math.Max(1, storeWait.TotalMilliseconds),
             WaitTimeoutAfterNewOwner = (uint)Math.Min(StoreWait.TotalMilliseconds, RemainingWait.TotalMilliseconds),
             IsFirstLock = wanted is [var only] && only.Key == primary,
-            ReturnValues = true,
+            ReturnValues = loadsValues,
+            CheckExistence = !loadsValues,
             WakeUpMode = _isForced
                 ? PessimisticLockWakeUpMode.WakeUpModeForceLock
                 : PessimisticLockWakeUpMode.WakeUpModeNormal,

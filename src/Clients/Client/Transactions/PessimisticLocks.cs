@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// Takes the locks of a pessimistic transaction, keeps them alive, and releases them. Only one call may take locks
+/// Takes the pessimistic locks of a transaction, keeps them alive, and releases them. Only one call may take locks
 /// at a time. <see cref="ReleaseAll"/> may be called meanwhile, on any thread. Compare client-go's
 /// txnkv/transaction/pessimistic.go.
 /// </summary>
@@ -14,7 +14,7 @@ namespace TiKvActors.Client.Transactions;
 /// repeated after the last lock request has been answered, and a lock request is sent only after the last release has
 /// been answered.
 /// </remarks>
-internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, Action<ByteString> onWait)
+internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, bool loadsValues, Action<ByteString> onWait)
 {
     private readonly CancellationTokenSource _end = new();
 
@@ -34,6 +34,18 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, Action
 
     /// <summary>Completes when the locks of the last failed statement are free.</summary>
     private Task _released = Task.CompletedTask;
+
+    private readonly List<ByteString> _order = [];
+
+    /// <summary>The first keys that <see cref="TakeAsync"/> was asked for, in that order.</summary>
+    public List<ByteString> Order
+    {
+        get
+        {
+            lock (_gate)
+                return [.. _order];
+        }
+    }
 
     /// <summary>Takes all of the locks, or none.</summary>
     /// <param name="wanted">The keys to lock, without those that the transaction has locked already.</param>
@@ -55,6 +67,8 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, Action
         var call = cluster.Start(operation, RetrySafety.Lock, stop.Token, wait + cluster.Options.CallTimeout);
         await call.WaitAsync(_released).ConfigureAwait(false);
         var keys = wanted.Select(one => one.Key);
+        lock (_gate)
+            _order.AddRange(keys.Take(RetryPolicy.MaxReservedKeys - _order.Count));
         var answered = Request(keys, primary);
         var locking = RunAsync();
         try
@@ -72,7 +86,17 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, Action
         {
             try
             {
-                return await new PessimisticLockCall(cluster, call, startTs, readTs, primary, wanted, wait, onWait)
+                return await new PessimisticLockCall(
+                    cluster,
+                    call,
+                    startTs,
+                    readTs,
+                    primary,
+                    wanted,
+                    wait,
+                    loadsValues,
+                    onWait
+                )
                     .RunAsync()
                     .ConfigureAwait(false);
             }
@@ -82,6 +106,44 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, Action
             }
         }
     }
+
+    /// <summary>
+    /// Locks all keys of an optimistic transaction that has reserved some, with the checks of an optimistic prewrite. A
+    /// prewrite would compare them with the start timestamp, which is older than the snapshot. A failure releases all
+    /// locks.
+    /// </summary>
+    public async Task TakeForCommitAsync(WriteBuffer writes, Snapshot snapshot, Call call)
+    {
+        try
+        {
+            var readTs = await snapshot.EnsureTimestampAsync(call).ConfigureAwait(false);
+            foreach (var chunk in writes.Keys.Chunk(RetryPolicy.MaxReservedKeys))
+            {
+                var wanted = Array.ConvertAll(chunk, own => new KeyToLock(own.RequestKey, MustBeUnchanged: true));
+                var locks = await TakeAsync(wanted, writes.Primary!, readTs, wait: null, call.Cancellation)
+                    .ConfigureAwait(false);
+                foreach (var (own, taken) in chunk.Zip(locks))
+                {
+                    if (own.Op is Op.Insert or Op.CheckNotExists && taken.Value is not null)
+                        throw KeyErrorConverter.Exists(own.RequestKey, cluster.Keys);
+                    own.Taken = taken;
+                }
+            }
+        }
+        catch (Exception e)
+        {
+            ReleaseAll();
+            if (e is OperationCanceledException)
+                throw Interrupted(call.Cancellation);
+            throw;
+        }
+    }
+
+    /// <summary>Returns the error for a cancelled lock request of a transaction that was not rolled back.</summary>
+    public static Exception Interrupted(CancellationToken cancellation) =>
+        cancellation.IsCancellationRequested
+            ? new OperationCanceledException(cancellation)
+            : new ObjectDisposedException(null, "locking failed: the client is closed");
 
     /// <summary>Takes the locks that a store chooses. If that fails, they are released in the background.</summary>
     /// <param name="check">Throws if the transaction cannot have these keys.</param>
@@ -128,11 +190,14 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, Action
         }
     }
 
+    /// <summary>Releases the present locks in the background.</summary>
+    public void ReleaseTaken() => Release(_requested);
+
     /// <summary>Releases all locks in the background, and lets no call take another one.</summary>
     public void ReleaseAll()
     {
         _end.Cancel();
-        Release(_requested);
+        ReleaseTaken();
         Forget();
     }
 

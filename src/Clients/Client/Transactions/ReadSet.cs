@@ -23,6 +23,9 @@ internal sealed class ReadSet(long maxBytes)
     /// <summary>The estimated memory of a range, in addition to its bounds.</summary>
     private const int RangeOverheadBytes = 200;
 
+    private const int MaxUnsortedKeys = 256;
+    private const int MaxFirstScans = 16;
+
     /// <summary>Ranges that overlap are equal, so that a search finds them.</summary>
     private static readonly Comparer<ReadRange> _order = Comparer<ReadRange>.Create(
         (a, b) =>
@@ -36,6 +39,12 @@ internal sealed class ReadSet(long maxBytes)
     /// <summary>No two of these overlap.</summary>
     private readonly SortedSet<ReadRange> _ranges = new(_order);
     private readonly HashSet<ScanProgress> _scans = [];
+
+    /// <summary>Keys that are not in <see cref="_ranges"/> yet. Most transactions never search their reads.</summary>
+    private readonly List<ByteString> _unsorted = [];
+
+    /// <summary>The transaction's first scans, even if they have ended.</summary>
+    private readonly List<ScanProgress> _firstScans = [];
     private long _bytes;
 
     /// <summary>The number of reads of single keys, and of pairs that scans have returned.</summary>
@@ -44,7 +53,9 @@ internal sealed class ReadSet(long maxBytes)
     public void Add(ByteString key)
     {
         KeysRead++;
-        Add(ReadRange.Of(key));
+        _unsorted.Add(key);
+        if (_unsorted.Count == MaxUnsortedKeys)
+            Sort();
     }
 
     /// <summary>Starts a scan. The caller updates its progress, and calls <see cref="EndScan"/>.</summary>
@@ -52,6 +63,8 @@ internal sealed class ReadSet(long maxBytes)
     {
         var scan = new ScanProgress(range, isReverse);
         _scans.Add(scan);
+        if (_firstScans.Count < MaxFirstScans)
+            _firstScans.Add(scan);
         return scan;
     }
 
@@ -65,14 +78,26 @@ internal sealed class ReadSet(long maxBytes)
     }
 
     /// <summary>Returns whether the key was read, or may still be returned by a scan that has not ended.</summary>
-    public bool Contains(ByteString key) =>
-        _ranges.Contains(ReadRange.Of(key)) || _scans.Any(scan => scan.Range.Contains(key));
+    public bool Contains(ByteString key)
+    {
+        Sort();
+        return _ranges.Contains(ReadRange.Of(key)) || _scans.Any(scan => scan.Range.Contains(key));
+    }
+
+    /// <summary>
+    /// Returns the whole range of one of the first scans, if that scan has passed the key; else null.
+    /// </summary>
+    public ReadRange? FindScanOf(ByteString key) => _firstScans.Find(scan => scan.Read?.Contains(key) == true)?.Range;
+
+    /// <summary>Returns the range of <see cref="Complete"/> that contains a key.</summary>
+    public ReadRange FindRangeOf(ByteString key) => _ranges.First(range => range.Contains(key));
 
     /// <summary>Ends all scans where they are, and returns the ranges in ascending order.</summary>
     public IReadOnlyCollection<ReadRange> Complete()
     {
         foreach (var scan in _scans.ToList())
             EndScan(scan);
+        Sort();
         return _ranges;
     }
 
@@ -80,6 +105,14 @@ internal sealed class ReadSet(long maxBytes)
     {
         _ranges.Clear();
         _scans.Clear();
+        _unsorted.Clear();
+    }
+
+    private void Sort()
+    {
+        foreach (var key in _unsorted)
+            Add(ReadRange.Of(key));
+        _unsorted.Clear();
     }
 
     private void Add(ReadRange range)

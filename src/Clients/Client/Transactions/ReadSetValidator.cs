@@ -9,17 +9,21 @@ namespace TiKvActors.Client.Transactions;
 /// Validates that the read set of a serializable transaction is unchanged at its commit timestamp. The transaction then
 /// has the same effect as if it had run alone at that moment. See docs/internals/serializable.md.
 /// </summary>
-/// <param name="ranges">Ascending, and without overlaps.</param>
-internal sealed class ReadSetValidator(TxnContext cluster, ulong startTs, List<ReadRange> ranges, long keysRead)
+/// <param name="ranges">The ranges to check: ascending, and without overlaps.</param>
+internal sealed class ReadSetValidator(TxnContext cluster, TransactionSnapshot snapshot, List<ReadRange> ranges)
 {
     /// <summary>An estimate of the keys that the stores have to look at.</summary>
-    public long Keys => keysRead;
+    public long Keys => snapshot.Reads.KeysRead;
 
     /// <returns>Null if the transaction prewrites every key that it has read, which protects these keys.</returns>
-    public static ReadSetValidator? Of(TxnContext cluster, ulong startTs, ReadSet reads, WriteBuffer writes)
+    public static ReadSetValidator? Of(TxnContext cluster, TransactionSnapshot snapshot, WriteBuffer writes)
     {
-        var ranges = reads.Complete().Where(range => !range.IsOneKey || writes.Find(range.Start) is null).ToList();
-        return ranges.Count == 0 ? null : new ReadSetValidator(cluster, startTs, ranges, reads.KeysRead);
+        var unprotected = snapshot.Reads.Complete().Where(range => !range.IsOneKey || writes.Find(range.Start) is null);
+        // A store recognizes the transaction's own locks by the snapshot's timestamp, unless the snapshot has moved.
+        if (snapshot.Current != snapshot.Start)
+            unprotected = unprotected.SelectMany(range => WithoutOwnKeys(range, writes));
+        var ranges = unprotected.ToList();
+        return ranges.Count == 0 ? null : new ReadSetValidator(cluster, snapshot, ranges);
     }
 
     /// <param name="commitTs">A timestamp that PD has issued after the last prewrite.</param>
@@ -30,6 +34,23 @@ internal sealed class ReadSetValidator(TxnContext cluster, ulong startTs, List<R
         return cluster.Shares.RunAsync(call, [.. items], (part, region, share) =>
             CheckAsync(part, region, share, commitTs)
         );
+    }
+
+    private static IEnumerable<ReadRange> WithoutOwnKeys(ReadRange range, WriteBuffer writes)
+    {
+        var start = range.Start;
+        foreach (var own in writes.KeysIn(range))
+        {
+            if (start != own.RequestKey)
+                yield return new ReadRange(start, own.RequestKey);
+            start = KeyRanges.After(own.RequestKey);
+        }
+
+        if (!KeyRanges.IsBelow(range.End, start))
+            yield return range with
+            {
+                Start = start,
+            };
     }
 
     /// <param name="share">The key of each item is where the rest of its range begins.</param>
@@ -62,7 +83,7 @@ internal sealed class ReadSetValidator(TxnContext cluster, ulong startTs, List<R
 
     private CheckReadsRequest Request(CachedRegion region, IReadOnlyList<BatchKey> share, ulong commitTs)
     {
-        var request = new CheckReadsRequest { StartVersion = startTs, CommitVersion = commitTs };
+        var request = new CheckReadsRequest { StartVersion = snapshot.Current.Timestamp, CommitVersion = commitTs };
         foreach (var item in share)
         {
             var end = KeyRanges.MinEnd(ranges[item.Index].End, region.End);
@@ -89,14 +110,14 @@ internal sealed class ReadSetValidator(TxnContext cluster, ulong startTs, List<R
     {
         if (await cluster.Locks.ClearAsync(call, [met]).ConfigureAwait(false) is null)
             return;
-        if (met.LockVersion > startTs)
+        if (met.LockVersion > snapshot.Start.Timestamp)
             throw Conflict(met.Key, "is writing", commitTs: 0);
         await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
     }
 
     private WriteConflictException Conflict(ByteString key, string verb, ulong commitTs)
     {
-        var range = ranges.Find(range => range.Contains(key));
+        var range = snapshot.Reads.FindRangeOf(key);
         var read = range.IsOneKey
             ? "which this one has read"
             : $"in the range {Describe(range)} that this one has read";

@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using System.Runtime.ExceptionServices;
 using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
@@ -9,64 +8,45 @@ namespace TiKvActors.Client.Transactions;
 
 /// <inheritdoc cref="ITransaction"/>
 /// <remarks>
-/// Each call counts as running from its start to its end, and uses the buffer only under the lock. Calls of a
-/// pessimistic transaction also run one at a time, because they wait for a store before they change the buffer. So do
-/// the calls that follow a range deletion. Reads of the snapshot run in parallel.
+/// <see cref="TransactionSnapshot"/> decides what reads see, and which locks conflict. Each call counts as running from
+/// its start to its end, and uses the buffer and the read set only under the lock of <see cref="TransactionLifetime"/>.
+/// A call that waits for a store before it changes the buffer makes later calls wait for their turn. Reads of the
+/// snapshot run in parallel.
 /// </remarks>
 internal sealed class Transaction : ITransaction
 {
-    /// <summary>Enough for about 100,000 single keys.</summary>
-    private const long MaxReadSetBytes = 32 << 20;
-
     private readonly TxnContext _cluster;
-    private readonly Snapshot _start;
+    private readonly TransactionLifetime _lifetime;
     private readonly TransactionSnapshot _snapshot;
+    private readonly WriteBuffer _writes;
     private readonly bool _isReadOnly;
+    private readonly bool _isPessimistic;
     private readonly bool _isSerializable;
 
-    /// <summary>Null in an optimistic transaction.</summary>
-    private readonly PessimisticLocks? _locks;
-
-    /// <summary>Guards the fields below.</summary>
-    private readonly Lock _gate = new();
-    private readonly WriteBuffer _writes;
-
-    /// <summary>Null unless the transaction is pessimistic or serializable.</summary>
-    private readonly ReadSet? _reads;
+    /// <summary>Null until the transaction locks a key at its store.</summary>
+    private PessimisticLocks? _locks;
 
     /// <summary>The shard of each counter to which this transaction adds; null until it adds to one.</summary>
     private int? _counterShard;
-    private int _runningCalls;
-    private volatile bool _hasEnded;
-    private volatile bool _deletesRanges;
+    private volatile bool _takesTurns;
+    private bool _requiresCurrentReads;
 
-    /// <summary>Completes when the commit has succeeded or failed; null until it begins.</summary>
-    private TaskCompletionSource? _commit;
-
-    /// <summary>The error that has ended the transaction.</summary>
-    private Exception? _failure;
-
-    /// <param name="startTimestamp">
-    /// The snapshot's timestamp. 0: the first read or the commit determines it; not allowed for pessimistic
-    /// transactions.
-    /// </param>
+    /// <inheritdoc cref="TransactionSnapshot(TxnContext, ulong)"/>
     internal Transaction(TxnContext cluster, ulong startTimestamp, TransactionOptions? options)
     {
         _cluster = cluster;
-        _start = new Snapshot(cluster, startTimestamp);
-        _snapshot = new TransactionSnapshot(cluster, _start);
         _isReadOnly = options?.StartTimestamp is not null;
+        _isPessimistic = options is { Pessimistic: true };
         _isSerializable = cluster.IsSerializable(options);
+        _takesTurns = _isPessimistic;
+        _lifetime = new TransactionLifetime(this);
+        _snapshot = new TransactionSnapshot(cluster, startTimestamp);
         _writes = new WriteBuffer(cluster.Options);
-        if (options is { Pessimistic: true })
-            _locks = new PessimisticLocks(cluster, startTimestamp, NoteWaitFor);
-        if (_locks is not null || _isSerializable)
-            _reads = new ReadSet(Math.Min(MaxReadSetBytes, cluster.Options.MaxTransactionBytes));
-        if (startTimestamp != 0)
-            cluster.SafePoints.Hold(startTimestamp);
     }
 
-    public ulong StartTimestamp => _start.Timestamp;
+    public ulong StartTimestamp => _snapshot.Start.Timestamp;
+
+    public ulong ReadTimestamp => _snapshot.Current.Timestamp;
 
     public ulong? CommitTimestamp { get; private set; }
 
@@ -74,34 +54,39 @@ internal sealed class Transaction : ITransaction
 
     public ITikvSerializer Serializer => _cluster.Options.Serializer;
 
-    public bool IsOpen => !_hasEnded;
+    public bool IsOpen => _lifetime.IsOpen;
 
     /// <summary>
     /// True if the transaction is committed, or if its outcome is unknown. It must not be run again then.
     /// </summary>
-    internal bool MayBeCommitted => IsCommitting || _failure is UndeterminedException || CommitTimestamp is not null;
+    internal bool MayBeCommitted =>
+        _lifetime.IsCommitting || _lifetime.Failure is UndeterminedException || CommitTimestamp is not null;
 
-    /// <summary>The timestamp of the snapshot, which a lock may have moved past the start timestamp.</summary>
-    internal ulong ReadTimestamp => _snapshot.Current.Timestamp;
+    /// <summary>The conflict that has ended the transaction; null if none.</summary>
+    internal LostConflict? Conflict { get; private set; }
+
+    /// <summary>
+    /// False if a retry must not lock keys ahead of its body: the body limits its waits, or acquires a distributed
+    /// lock.
+    /// </summary>
+    internal bool MayReserve { get; private set; } = true;
 
     /// <summary>The turn that the transaction holds in <see cref="TxnContext.Conflicts"/>; null if none.</summary>
     internal KeyedMutex<ByteString>.Turn? RetryTurn { get; set; }
 
-    private bool IsCommitting => _commit is { Task.IsCompleted: false };
-
     public async Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default)
     {
-        using var running = StartCall();
+        using var running = _lifetime.StartCall();
         var requestKey = _cluster.RequestKey(key);
         using (await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
         {
             if (TryReadOwn(requestKey, out var own))
                 return own;
-            await BeginReadAsync(cancellationToken).ConfigureAwait(false);
+            await BeginReadAsync(scanned: null, cancellationToken).ConfigureAwait(false);
         }
 
         var value = await _snapshot.Current.GetAsync(key, cancellationToken).ConfigureAwait(false);
-        ThrowIfEnded();
+        _lifetime.ThrowIfEnded();
         return value;
     }
 
@@ -111,7 +96,7 @@ internal sealed class Transaction : ITransaction
     )
     {
         ArgumentNullException.ThrowIfNull(keys);
-        using var running = StartCall();
+        using var running = _lifetime.StartCall();
         var values = new byte[]?[keys.Count];
         var others = new List<int>();
         using (await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
@@ -123,7 +108,7 @@ internal sealed class Transaction : ITransaction
             }
 
             if (others.Count > 0)
-                await BeginReadAsync(cancellationToken).ConfigureAwait(false);
+                await BeginReadAsync(scanned: null, cancellationToken).ConfigureAwait(false);
         }
 
         if (others.Count > 0)
@@ -135,7 +120,7 @@ internal sealed class Transaction : ITransaction
                 values[others[i]] = read[i];
         }
 
-        ThrowIfEnded();
+        _lifetime.ThrowIfEnded();
         return values;
     }
 
@@ -146,7 +131,7 @@ internal sealed class Transaction : ITransaction
         CancellationToken cancellationToken = default
     )
     {
-        ThrowIfEnded();
+        _lifetime.ThrowIfEnded();
         options ??= new ScanOptions();
         options.Check(start.Span, end.Span);
         return EnumerateAsync(start, end, options, cancellationToken);
@@ -164,29 +149,29 @@ internal sealed class Transaction : ITransaction
         CancellationToken cancellationToken = default
     )
     {
-        using var running = StartCall();
+        using var running = _lifetime.StartCall();
         ThrowIfReadOnly();
         // A pessimistic lock loads its value and keeps it, so the values must fit too.
-        var options = new ScanOptions { KeysOnly = _locks is null };
+        var options = new ScanOptions { KeysOnly = !_isPessimistic };
         options.Check(start.Span, end.Span);
-        _deletesRanges = true;
+        _takesTurns = true;
         using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
         var requestKeys = new List<ByteString>();
         long bytes = 0;
         var pairs = MergeAsync(start, end, options, hasTurn: true, cancellationToken);
         await foreach (var pair in pairs.ConfigureAwait(false))
         {
-            ThrowIfEnded();
+            _lifetime.ThrowIfEnded();
             requestKeys.Add(_cluster.Keys.ToRequestKey(pair.Key));
             bytes += requestKeys[^1].Length + pair.Value.Length;
             // The range may be far larger than the memory.
             _writes.CheckLimits(requestKeys.Count, bytes);
         }
 
-        if (_locks is not null)
-            await LockAtStoresAsync(requestKeys, mustBeUnchanged: _ => true, wait: null, cancellationToken)
+        if (_isPessimistic)
+            await LockAtStoresAsync(requestKeys, LockPurpose.Write, wait: null, cancellationToken)
                 .ConfigureAwait(false);
-        using (EnterIfOpen())
+        using (_lifetime.EnterIfOpen())
             _writes.DeleteAll(requestKeys);
         return requestKeys.Count;
     }
@@ -208,20 +193,37 @@ internal sealed class Transaction : ITransaction
         CancellationToken cancellationToken = default
     )
     {
-        using var running = StartCall();
-        using (EnterIfOpen())
+        using var running = _lifetime.StartCall();
+        ThrowIfReadOnly();
+        using (_lifetime.EnterIfOpen())
             _counterShard ??= (int)(_cluster.NextRandom() * CounterEncoding.Shards);
         var key = CounterEncoding.KeyOfShard(counter, _counterShard.Value);
-        var values = await LockAsync([key], wait: null, isCounterShard: true, cancellationToken).ConfigureAwait(false);
-        var value = values[0];
         var requestKey = _cluster.RequestKey(key);
-        using (EnterIfOpen())
+        bool needsRead;
+        using (_lifetime.EnterIfOpen())
+            needsRead = !_isPessimistic && _writes.Find(requestKey) is not { IsKnown: true };
+
+        // The read doesn't wait for the turn, so that additions to several counters share a round trip.
+        var reading = needsRead ? _snapshot.Current.GetAsync(key, cancellationToken) : Task.FromResult<byte[]?>(null);
+        try
         {
-            // A concurrent call may have added to the shard meanwhile.
-            if (_writes.Find(requestKey) is { IsWritten: true } own)
-                value = own.KnownValue?.ToByteArray();
-            var sum = checked(CounterEncoding.Parse(key, value) + amount);
-            _writes.Put(requestKey, ByteString.CopyFromUtf8(CounterEncoding.Format(sum)));
+            _takesTurns = true;
+            using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
+            if (_isPessimistic)
+                await LockAtStoresAsync([requestKey], LockPurpose.Add, wait: null, cancellationToken)
+                    .ConfigureAwait(false);
+            var value = await reading.ConfigureAwait(false);
+            using (_lifetime.EnterIfOpen())
+            {
+                if (_writes.Find(requestKey) is { IsKnown: true } own)
+                    value = own.KnownValue?.ToByteArray();
+                var sum = checked(CounterEncoding.Parse(key, value) + amount);
+                _writes.Put(requestKey, ByteString.CopyFromUtf8(CounterEncoding.Format(sum)));
+            }
+        }
+        finally
+        {
+            await ((Task)reading).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -231,11 +233,36 @@ internal sealed class Transaction : ITransaction
         CancellationToken cancellationToken = default
     ) => (await LockAsync([key], wait, cancellationToken).ConfigureAwait(false))[0];
 
-    public Task<IReadOnlyList<byte[]?>> LockAsync(
+    public async Task<IReadOnlyList<byte[]?>> LockAsync(
         IReadOnlyList<TikvBytes> keys,
         TimeSpan? wait = null,
         CancellationToken cancellationToken = default
-    ) => LockAsync(keys, wait, isCounterShard: false, cancellationToken);
+    )
+    {
+        ArgumentNullException.ThrowIfNull(keys);
+        ArgumentOutOfRangeException.ThrowIfLessThan(wait ?? TimeSpan.Zero, TimeSpan.Zero, nameof(wait));
+        using var running = _lifetime.StartCall();
+        ThrowIfReadOnly();
+        var requestKeys = keys.Select(_cluster.RequestKey).ToList();
+        if (wait is not null)
+            MayReserve = false;
+        if (!_isPessimistic)
+        {
+            var values = await BatchGetAsync(keys, cancellationToken).ConfigureAwait(false);
+            using (_lifetime.EnterIfOpen())
+            {
+                foreach (var requestKey in _writes.FindUnlocked(requestKeys))
+                    _writes.Lock(requestKey, taken: null);
+            }
+
+            return values;
+        }
+
+        using var turn = await TakeTurnAsync(cancellationToken, wait ?? TimeSpan.Zero).ConfigureAwait(false);
+        await LockAtStoresAsync(requestKeys, LockPurpose.Read, wait, cancellationToken).ConfigureAwait(false);
+        using (_lifetime.EnterIfOpen())
+            return requestKeys.ConvertAll(requestKey => _writes.Find(requestKey)!.KnownValue?.ToByteArray());
+    }
 
     public async Task<IReadOnlyList<Pair>> LockAvailableAsync(
         KeyRange range,
@@ -243,12 +270,12 @@ internal sealed class Transaction : ITransaction
         CancellationToken cancellationToken = default
     )
     {
-        using var running = StartCall();
+        using var running = _lifetime.StartCall();
         ThrowIfReadOnly();
         new ScanOptions().Check(range.Start.Span, range.End.Span);
         if (limit < 1)
             throw new InvalidRequestException($"limit {limit}: lock at least 1 key");
-        if (_locks is null)
+        if (!_isPessimistic)
             throw new InvalidRequestException(
                 "only a pessimistic transaction can skip locked keys: set TransactionOptions.Pessimistic"
             );
@@ -270,24 +297,20 @@ internal sealed class Transaction : ITransaction
             rest = page.Rest;
         }
 
-        ThrowIfEnded();
+        _lifetime.ThrowIfEnded();
         return locked;
     }
 
     public Savepoint SetSavepoint()
     {
-        using (EnterIfOpen())
-            return _runningCalls == 0 ? _writes.SetSavepoint() : throw CallsAreRunning("a savepoint cannot be set");
+        using (_lifetime.EnterIfIdle("a savepoint cannot be set"))
+            return _writes.SetSavepoint();
     }
 
     public void RollBackTo(Savepoint savepoint)
     {
-        using (EnterIfOpen())
-        {
-            if (_runningCalls > 0)
-                throw CallsAreRunning("a transaction cannot return to a savepoint");
+        using (_lifetime.EnterIfIdle("a transaction cannot return to a savepoint"))
             _writes.RollBackTo(savepoint);
-        }
     }
 
     public Task CommitAsync(CancellationToken cancellationToken = default) =>
@@ -296,42 +319,34 @@ internal sealed class Transaction : ITransaction
     public Task CommitBeforeAsync(ulong deadline, CancellationToken cancellationToken = default) =>
         _cluster.Telemetry.ObserveAsync("txn.commit", async () =>
         {
-            using var running = StartCommit();
+            if (!_lifetime.TryStartCommit())
+                throw Fail(
+                    TransactionLifetime.CallsAreRunning(
+                        "the transaction is rolled back, because it cannot be committed"
+                    )
+                );
+            Exception? failure = null;
             try
             {
-                if (_writes.Primary is not { } primary)
-                    return;
-                var isNew = StartTimestamp == 0;
-                var call = _cluster.Start("starting a commit", RetrySafety.Read, cancellationToken);
-                var startTs = await _start.EnsureTimestampAsync(call).ConfigureAwait(false);
-                var committer = new TwoPhaseCommitter(
-                    _cluster,
-                    startTs,
-                    isNew ? startTs + 1 : 0,
-                    [.. _writes.Keys],
-                    primary,
-                    deadline,
-                    PlanReadCheck(),
-                    NoteWaitFor
-                );
-                CommitTimestamp = await committer.RunAsync(cancellationToken).ConfigureAwait(false);
+                CommitTimestamp = await RunCommitAsync(deadline, cancellationToken).ConfigureAwait(false);
             }
             catch (Exception e)
             {
-                _failure = e;
+                failure = e;
+                NoteConflict(e);
                 throw;
             }
             finally
             {
                 _locks?.Forget();
-                _commit!.SetResult();
+                _lifetime.EndCommit(failure);
             }
         });
 
     public void RollBack()
     {
         Abort(failure: null);
-        if (IsCommitting)
+        if (_lifetime.IsCommitting)
             throw new InvalidOperationException(
                 "the transaction cannot be rolled back, because its commit is running: await the commit"
             );
@@ -352,29 +367,61 @@ internal sealed class Transaction : ITransaction
             this
         );
 
-    /// <summary>
-    /// Lets other transactions of this client go first if they wait for one of this transaction's keys.
-    /// </summary>
-    /// <exception cref="WriteConflictException">
-    /// Transactions that have already lost a conflict wait to write one of the keys.
-    /// </exception>
-    internal void YieldToWaitingTransactions()
+    /// <summary>Makes the commit validate the reads, at any isolation level, and even if nothing is written.</summary>
+    /// <returns>False if the cluster cannot validate them.</returns>
+    internal bool TryRequireCurrentReads()
     {
-        lock (_gate)
+        using (_lifetime.EnterIfOpen())
         {
-            // A pessimistic transaction has already locked its keys, so it does not have to give way.
-            if (
-                _hasEnded
-                || _locks is not null
-                || _cluster.Conflicts.Find(_writes.Keys.Select(own => own.RequestKey)) is not { } contested
-            )
-                return;
-            var key = _cluster.Keys.ToUserKey(contested).ToArray();
-            throw new WriteConflictException(
-                $"other transactions are already waiting to write key {KeyText.Brief(key)}: run this transaction again",
-                key,
-                0
-            );
+            MayReserve = false;
+            _requiresCurrentReads = true;
+            return !_cluster.IsTikv || ReadSetValidator.Of(_cluster, _snapshot, _writes) is null;
+        }
+    }
+
+    /// <summary>
+    /// Locks keys at their stores, before the application's first call. An optimistic transaction still behaves as one:
+    /// its first read takes its snapshot, and only its commit relies on locks.
+    /// </summary>
+    internal async Task ReserveAsync(List<ByteString> requestKeys, TimeSpan wait, CancellationToken cancellationToken)
+    {
+        using var running = _lifetime.StartCall();
+        await LockAtStoresAsync(requestKeys, LockPurpose.Read, wait, cancellationToken).ConfigureAwait(false);
+        if (!_isPessimistic)
+            _snapshot.MoveTo(0);
+    }
+
+    /// <summary>Releases the locks of an optimistic transaction, unless it is committing.</summary>
+    internal void ReleaseReserved()
+    {
+        using (_lifetime.Enter())
+        {
+            if (IsOpen)
+                _locks?.ReleaseTaken();
+        }
+    }
+
+    /// <summary>Lets this client's retries go first if this transaction competes with them.</summary>
+    /// <exception cref="WriteConflictException">It does, and is rolled back.</exception>
+    internal void YieldToRetries()
+    {
+        if (_cluster.Conflicts.IsEmpty)
+            return;
+        BufferedKey? contested;
+        using (_lifetime.Enter())
+            contested = IsOpen ? _writes.Keys.FirstOrDefault(IsContested) : null;
+        if (contested is null)
+            return;
+        var key = _cluster.Keys.ToUserKey(contested.RequestKey).ToArray();
+        var message =
+            $"other transactions are already waiting to write key {KeyText.Brief(key)}: run this transaction again";
+        throw Fail(new WriteConflictException(message, key, conflictTimestamp: 0));
+
+        bool IsContested(BufferedKey own)
+        {
+            var guard = GuardOf(own.RequestKey);
+            // A transaction that has locked the guard has already had to queue for it.
+            return _cluster.Conflicts.IsHeld(guard) && _writes.Find(guard)?.Taken is null;
         }
     }
 
@@ -382,37 +429,88 @@ internal sealed class Transaction : ITransaction
     /// Commits the transaction, unless the application has ended it. If an error has ended it, throws that error again:
     /// an application that has caught or missed it must not believe that the transaction is committed.
     /// </summary>
-    internal async Task CompleteAsync(CancellationToken cancellationToken)
+    internal Task CompleteAsync(CancellationToken cancellationToken) =>
+        IsOpen ? CommitAsync(cancellationToken) : _lifetime.ThrowIfFailedAsync();
+
+    /// <summary>Frees the memory and the snapshot after the last call. Only the outcome is still needed.</summary>
+    internal void Free()
     {
-        if (IsOpen)
-            await CommitAsync(cancellationToken).ConfigureAwait(false);
-        else if (_commit is not null)
-            await _commit.Task.ConfigureAwait(false);
-        if (_failure is not null)
-            ExceptionDispatchInfo.Throw(_failure);
+        _writes.Clear();
+        _snapshot.Free();
+    }
+
+    /// <returns>The commit timestamp; null if there is nothing to commit.</returns>
+    private async Task<ulong?> RunCommitAsync(ulong deadline, CancellationToken cancellationToken)
+    {
+        ReadSetValidator? check = null;
+        if (_requiresCurrentReads || (_isSerializable && _writes.Primary is not null))
+        {
+            using (_lifetime.Enter())
+                check = ReadSetValidator.Of(_cluster, _snapshot, _writes);
+        }
+
+        var call = _cluster.Start("starting a commit", RetrySafety.Read, cancellationToken);
+        if (_writes.Primary is not { } primary)
+        {
+            if (check is not null)
+                await check
+                    .RunAsync(call, await _cluster.TimestampAsync(call).ConfigureAwait(false))
+                    .ConfigureAwait(false);
+            return null;
+        }
+
+        var isNew = StartTimestamp == 0;
+        var startTs = await _snapshot.Start.EnsureTimestampAsync(call).ConfigureAwait(false);
+        if (!_isPessimistic && _locks is not null)
+            await _locks.TakeForCommitAsync(_writes, _snapshot.Current, call).ConfigureAwait(false);
+        var minCommitTs = isNew ? startTs + 1 : 0;
+        var committer = new TwoPhaseCommitter(
+            _cluster,
+            startTs,
+            minCommitTs,
+            [.. _writes.Keys],
+            primary,
+            deadline,
+            check,
+            NoteWaitFor
+        );
+        return await committer.RunAsync(cancellationToken).ConfigureAwait(false);
     }
 
     private void NoteWaitFor(ByteString requestKey) => RetryTurn?.NoteWaitFor(requestKey);
 
-    /// <returns>Null if the commit need not check the reads.</returns>
-    private ReadSetValidator? PlanReadCheck()
+    private void NoteConflict(Exception failure)
     {
-        if (!_isSerializable)
-            return null;
-        lock (_gate)
-            return ReadSetValidator.Of(_cluster, StartTimestamp, _reads!, _writes);
+        if (failure is not WriteConflictException conflict)
+            return;
+        var key = _cluster.Keys.ToRequestKey(conflict.Key);
+        using (_lifetime.Enter())
+        {
+            var claimed = _isPessimistic ? _locks?.Order ?? [] : _writes.Keys.Select(own => own.RequestKey);
+            Conflict ??= new LostConflict(key, GuardOf(key), [.. claimed.Take(RetryPolicy.MaxReservedKeys)]);
+        }
+    }
+
+    /// <summary>Returns the <see cref="LostConflict.Guard"/> for a conflict over a key.</summary>
+    private ByteString GuardOf(ByteString requestKey)
+    {
+        if (!_isSerializable || _snapshot.Reads.FindScanOf(requestKey) is not { } scan)
+            return requestKey;
+        // A bound may be empty, or longer than any key.
+        var start = _cluster.Keys.ToUserKey(scan.Start).Span;
+        return RequestLimits.CheckKey(start) is null ? scan.Start : _cluster.Keys.ToRequestKey([0]);
     }
 
     /// <returns>False if the caller must read the key from the snapshot.</returns>
     private bool TryReadOwn(ByteString requestKey, out byte[]? value)
     {
-        using (EnterIfOpen())
+        using (_lifetime.EnterIfOpen())
         {
             var own = _writes.Find(requestKey);
             value = own?.KnownValue?.ToByteArray();
             if (own is { IsKnown: true })
                 return true;
-            _reads?.Add(requestKey);
+            _snapshot.Reads.Add(requestKey);
             return false;
         }
     }
@@ -420,15 +518,15 @@ internal sealed class Transaction : ITransaction
     /// <summary>
     /// Prepares the snapshot for a read, or aborts the transaction. The caller must be first in the call queue.
     /// </summary>
-    private async ValueTask BeginReadAsync(CancellationToken cancellationToken)
+    private async ValueTask BeginReadAsync(ReadRange? scanned, CancellationToken cancellationToken)
     {
         try
         {
-            await _snapshot.BeginReadAsync(cancellationToken).ConfigureAwait(false);
+            await _snapshot.BeginReadAsync(scanned, cancellationToken).ConfigureAwait(false);
         }
         catch (WriteConflictException e)
         {
-            Abort(e);
+            Fail(e);
             throw;
         }
     }
@@ -446,10 +544,10 @@ internal sealed class Transaction : ITransaction
         await using var disposal = pairs.ConfigureAwait(false);
         for (var left = options.Limit ?? long.MaxValue; ; left--)
         {
-            using (StartCall())
+            using (_lifetime.StartCall())
             {
                 var hasPair = left > 0 && await pairs.MoveNextAsync().ConfigureAwait(false);
-                ThrowIfEnded();
+                _lifetime.ThrowIfEnded();
                 if (!hasPair)
                     yield break;
             }
@@ -469,14 +567,14 @@ internal sealed class Transaction : ITransaction
     {
         var range = new ReadRange(_cluster.Keys.ToRequestStart(start.Span), _cluster.Keys.ToRequestEnd(end.Span));
         List<BufferedValue> own;
-        ScanProgress? progress;
+        ScanProgress progress;
         using (hasTurn ? null : await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
         {
-            await BeginReadAsync(cancellationToken).ConfigureAwait(false);
-            using (EnterIfOpen())
+            await BeginReadAsync(range, cancellationToken).ConfigureAwait(false);
+            using (_lifetime.EnterIfOpen())
             {
-                own = _writes.Range(range.Start, range.End);
-                progress = _reads?.BeginScan(range, options.Reverse);
+                own = _writes.KnownValuesIn(range);
+                progress = _snapshot.Reads.BeginScan(range, options.Reverse);
             }
         }
 
@@ -493,19 +591,16 @@ internal sealed class Transaction : ITransaction
                 var pair in WriteBufferOverlay.OverlayAsync(snapshot, own, options, _cluster.Keys).ConfigureAwait(false)
             )
             {
-                progress?.Reach(_cluster.Keys.ToRequestKey(pair.Key));
+                progress.Reach(_cluster.Keys.ToRequestKey(pair.Key));
                 yield return pair;
             }
 
-            progress?.IsComplete = true;
+            progress.IsComplete = true;
         }
         finally
         {
-            if (progress is not null)
-            {
-                lock (_gate)
-                    _reads!.EndScan(progress);
-            }
+            using (_lifetime.Enter())
+                _snapshot.Reads.EndScan(progress);
         }
     }
 
@@ -516,55 +611,18 @@ internal sealed class Transaction : ITransaction
         CancellationToken cancellationToken
     )
     {
-        using var running = StartCall();
+        using var running = _lifetime.StartCall();
         ThrowIfReadOnly();
         if (RequestLimits.CheckEntry(key.Span, value.Length) is { } error)
             throw new InvalidRequestException(error);
         var requestKey = _cluster.Keys.ToRequestKey(key.Span);
         var bytes = ByteString.CopyFrom(value.Span);
         using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
-        if (_locks is not null)
-            await LockAtStoresAsync([requestKey], mustBeUnchanged: _ => true, wait: null, cancellationToken)
+        if (_isPessimistic)
+            await LockAtStoresAsync([requestKey], LockPurpose.Write, wait: null, cancellationToken)
                 .ConfigureAwait(false);
-        using (EnterIfOpen())
+        using (_lifetime.EnterIfOpen())
             write(_writes, requestKey, bytes);
-    }
-
-    private async Task<IReadOnlyList<byte[]?>> LockAsync(
-        IReadOnlyList<TikvBytes> keys,
-        TimeSpan? wait,
-        bool isCounterShard,
-        CancellationToken cancellationToken
-    )
-    {
-        ArgumentNullException.ThrowIfNull(keys);
-        ArgumentOutOfRangeException.ThrowIfLessThan(wait ?? TimeSpan.Zero, TimeSpan.Zero, nameof(wait));
-        using var running = StartCall();
-        ThrowIfReadOnly();
-        var requestKeys = keys.Select(_cluster.RequestKey).ToList();
-        if (_locks is null)
-        {
-            var values = await BatchGetAsync(keys, cancellationToken).ConfigureAwait(false);
-            using (EnterIfOpen())
-            {
-                foreach (var requestKey in _writes.FindUnlocked(requestKeys))
-                    _writes.Lock(requestKey, taken: null);
-            }
-
-            return values;
-        }
-
-        using var turn = await TakeTurnAsync(cancellationToken, wait ?? TimeSpan.Zero).ConfigureAwait(false);
-        await LockAtStoresAsync(requestKeys, mustBeUnchanged: _reads!.Contains, wait, cancellationToken)
-            .ConfigureAwait(false);
-        using (EnterIfOpen())
-        {
-            var locked = requestKeys.ConvertAll(requestKey => _writes.Find(requestKey)!);
-            // The random shard of a counter guards no other keys, so it must not make later reads conflict.
-            if (!isCounterShard || !_snapshot.HasReads)
-                locked.ForEach(own => _snapshot.NoteLock(own.RequestKey, own.Taken!));
-            return locked.ConvertAll(own => own.KnownValue?.ToByteArray());
-        }
     }
 
     /// <summary>
@@ -572,41 +630,46 @@ internal sealed class Transaction : ITransaction
     /// </summary>
     private async Task LockAtStoresAsync(
         List<ByteString> requestKeys,
-        Func<ByteString, bool> mustBeUnchanged,
+        LockPurpose purpose,
         TimeSpan? wait,
         CancellationToken cancellationToken
     )
     {
         List<KeyToLock> wanted;
-        using (EnterIfOpen())
-            wanted = _writes.FindUnlocked(requestKeys).ConvertAll(key => new KeyToLock(key, mustBeUnchanged(key)));
+        using (_lifetime.EnterIfOpen())
+            wanted = _writes
+                .FindUnlocked(requestKeys)
+                .ConvertAll(key => new KeyToLock(key, _snapshot.MustBeUnchanged(key, purpose)));
         if (wanted.Count == 0)
             return;
         var primary = _writes.Primary ?? wanted[0].Key;
         var taken = await TakeLocksAsync(
-                () => _locks!.TakeAsync(wanted, primary, ReadTimestamp, wait, cancellationToken),
+                locks =>
+                    locks.TakeAsync(wanted, primary, Math.Max(StartTimestamp, ReadTimestamp), wait, cancellationToken),
                 wanted.Count,
                 cancellationToken
             )
             .ConfigureAwait(false);
-        using (EnterIfOpen())
+        using (_lifetime.EnterIfOpen())
         {
             for (var i = 0; i < taken.Length; i++)
-                _writes.Lock(wanted[i].Key, taken[i]);
+            {
+                _writes.Lock(wanted[i].Key, _isPessimistic ? taken[i] : null);
+                _snapshot.NoteLock(wanted[i].Key, taken[i], purpose);
+            }
         }
     }
 
     /// <summary>Locks available keys at the start of a range. The caller must be first in the call queue.</summary>
     private async Task<LockedPage> LockPageAsync(ReadRange range, int limit, CancellationToken cancellationToken)
     {
-        var search = new LockAvailableCall(_cluster, StartTimestamp, ReadTimestamp, _writes.Primary, range, limit);
         var page = await TakeLocksAsync(
-                () => _locks!.TakeAvailableAsync(search, CheckLimits, cancellationToken),
+                locks => locks.TakeAvailableAsync(NewSearch(), CheckLimits, cancellationToken),
                 limit,
                 cancellationToken
             )
             .ConfigureAwait(false);
-        using (EnterIfOpen())
+        using (_lifetime.EnterIfOpen())
         {
             // A store that has lost one of this transaction's locks offers the key again.
             var added = page.Pairs.Where(pair => _writes.Find(pair.Key) is null).ToList();
@@ -615,39 +678,53 @@ internal sealed class Transaction : ITransaction
             return page with { Pairs = added };
         }
 
+        LockAvailableCall NewSearch() => new(_cluster, StartTimestamp, ReadTimestamp, _writes.Primary, range, limit);
+
         void CheckLimits(List<ByteString> requestKeys)
         {
-            using (EnterIfOpen())
+            using (_lifetime.EnterIfOpen())
                 _writes.FindUnlocked(requestKeys);
         }
     }
 
-    private async Task<T> TakeLocksAsync<T>(Func<Task<T>> take, int keys, CancellationToken cancellationToken)
+    private async Task<T> TakeLocksAsync<T>(
+        Func<PessimisticLocks, Task<T>> take,
+        int keys,
+        CancellationToken cancellationToken
+    )
     {
+        if (_locks is null)
+        {
+            var call = _cluster.Start("starting a transaction", RetrySafety.Read, cancellationToken);
+            var startTs = await _snapshot.Start.EnsureTimestampAsync(call).ConfigureAwait(false);
+            using (_lifetime.EnterIfOpen())
+                _locks = new PessimisticLocks(_cluster, startTs, loadsValues: _isPessimistic, NoteWaitFor);
+        }
+
         try
         {
-            return await _cluster.Telemetry.ObserveAsync("txn.lock", take, keys).ConfigureAwait(false);
+            return await _cluster.Telemetry.ObserveAsync("txn.lock", () => take(_locks), keys).ConfigureAwait(false);
         }
         catch (TxnRetryableException e)
         {
             // A commit would now write only part of the transaction. The rollback also lets other transactions have the
             // locks.
-            Abort(e);
+            Fail(e);
             throw;
         }
         catch (OperationCanceledException)
         {
-            cancellationToken.ThrowIfCancellationRequested();
-            ThrowIfEnded();
-            throw new ObjectDisposedException(null, "locking failed: the client is closed");
+            if (!cancellationToken.IsCancellationRequested)
+                _lifetime.ThrowIfEnded();
+            throw PessimisticLocks.Interrupted(cancellationToken);
         }
     }
 
-    /// <summary>Waits until earlier calls have taken their pessimistic locks, and deleted their ranges.</summary>
+    /// <summary>Waits until earlier calls have changed the buffer.</summary>
     /// <param name="wait">How much longer than the call timeout that may take.</param>
     private async ValueTask<IDisposable?> TakeTurnAsync(CancellationToken cancellationToken, TimeSpan wait = default)
     {
-        if (_locks is null && !_deletesRanges)
+        if (!_takesTurns)
             return null;
         var timeout = wait + _cluster.Options.CallTimeout;
         return await _cluster.CallTurns.EnterAsync(this, timeout, cancellationToken).ConfigureAwait(false)
@@ -657,104 +734,23 @@ internal sealed class Transaction : ITransaction
             );
     }
 
-    private RunningCall StartCall()
+    /// <summary>Rolls the transaction back because of an error, and returns that error.</summary>
+    private Exception Fail(Exception failure)
     {
-        using (EnterIfOpen())
-            _runningCalls++;
-        return new RunningCall(this);
-    }
-
-    /// <summary>Ends the transaction for all other calls, so the commit has the buffer to itself.</summary>
-    private RunningCall StartCommit()
-    {
-        InvalidOperationException refusal;
-        using (EnterIfOpen())
-        {
-            if (_runningCalls == 0)
-            {
-                _runningCalls++;
-                _commit = new TaskCompletionSource();
-                _hasEnded = true;
-                return new RunningCall(this);
-            }
-
-            refusal = CallsAreRunning("the transaction is rolled back, because it cannot be committed");
-        }
-
-        Abort(refusal);
-        throw refusal;
-    }
-
-    private void EndCall()
-    {
-        lock (_gate)
-        {
-            _runningCalls--;
-            FreeIfDone();
-        }
+        NoteConflict(failure);
+        Abort(failure);
+        return failure;
     }
 
     /// <summary>Rolls the transaction back, unless it has ended or is committing.</summary>
     private void Abort(Exception? failure)
     {
-        lock (_gate)
-        {
-            if (_hasEnded)
-                return;
-            _failure = failure;
-            _hasEnded = true;
-            FreeIfDone();
-        }
-
-        if (_locks is not null && _writes.Primary is { } primary)
-            _cluster.Locks.NoteOwnRollback(StartTimestamp, primary);
-        _locks?.ReleaseAll();
-    }
-
-    /// <summary>
-    /// Frees the memory and the snapshot after the last call. Only the outcome of an ended transaction is still needed.
-    /// </summary>
-    private void FreeIfDone()
-    {
-        if (!_hasEnded || _runningCalls > 0)
+        if (!_lifetime.TryAbort(failure) || _locks is null)
             return;
-        _writes.Clear();
-        _reads?.Clear();
-        _snapshot.Current.Dispose();
-        _cluster.SafePoints.Release(StartTimestamp);
+        if (_writes.Primary is { } primary)
+            _cluster.Locks.NoteOwnRollback(StartTimestamp, primary);
+        _locks.ReleaseAll();
     }
-
-    /// <summary>Takes the lock, or throws if the transaction has ended.</summary>
-    private Lock.Scope EnterIfOpen()
-    {
-        var scope = _gate.EnterScope();
-        if (IsOpen)
-            return scope;
-        scope.Dispose();
-        throw Ended();
-    }
-
-    private void ThrowIfEnded()
-    {
-        if (_hasEnded)
-            throw Ended();
-    }
-
-    /// <summary>
-    /// Returns the error for calls on a finished transaction. Concurrent calls share a conflict, so each of them leads
-    /// to a retry.
-    /// </summary>
-    private Exception Ended() =>
-        _failure is TxnRetryableException or OperationCanceledException && _commit is null
-            ? _failure
-            : new InvalidOperationException(
-                $"transaction {StartTimestamp} has ended, so this call has no effect: "
-                    + "await all calls and scans of a transaction before you commit it, roll it back or dispose of it",
-                _failure
-            );
-
-    private static InvalidOperationException CallsAreRunning(string refusal) =>
-        new($"{refusal} while calls of the transaction are still running: await them first");
 
     private void ThrowIfReadOnly()
     {
@@ -763,10 +759,5 @@ internal sealed class Transaction : ITransaction
                 "a transaction with a given start timestamp can only read, because another one may have the same "
                     + "timestamp: begin one without it, and compare the values that must not have changed"
             );
-    }
-
-    private readonly struct RunningCall(Transaction transaction) : IDisposable
-    {
-        public void Dispose() => transaction.EndCall();
     }
 }

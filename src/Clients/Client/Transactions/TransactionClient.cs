@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using Google.Protobuf;
 using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Transactions;
@@ -116,56 +115,39 @@ internal sealed class TransactionClient(TxnContext cluster) : ITransactionClient
     {
         ArgumentNullException.ThrowIfNull(body);
         var call = await cluster.StartReadAsync("transaction", cancellationToken).ConfigureAwait(false);
-        KeyedMutex<ByteString>.Turn? turn = null;
+        RetryPolicy? retries = null;
         try
         {
             while (true)
             {
-                Transaction? run = null;
-                TxnRetryableException failure;
+                // Without a start timestamp, most transactions that only write need a single timestamp from PD.
+                using var attempt = options?.StartTimestamp is null
+                    ? new Transaction(cluster, 0, options)
+                    : await OpenAsync(options, cancellationToken).ConfigureAwait(false);
+                var began = cluster.Time.GetTimestamp();
                 try
                 {
-                    // Without a start timestamp, most transactions that only write need a single timestamp from PD.
-                    await using var transaction = options is null or { Pessimistic: false, StartTimestamp: null }
-                        ? new Transaction(cluster, 0, options)
-                        : await OpenAsync(options, cancellationToken).ConfigureAwait(false);
-                    run = transaction;
-                    transaction.RetryTurn = turn;
-                    using var abort = transaction.AbortOn(cancellationToken);
-                    var result = await body(transaction).ConfigureAwait(false);
-                    if (turn?.Key is null)
-                        transaction.YieldToWaitingTransactions();
-                    await transaction.CompleteAsync(cancellationToken).ConfigureAwait(false);
+                    using var abort = attempt.AbortOn(cancellationToken);
+                    if (retries is not null)
+                        await retries.PrepareAsync(attempt).ConfigureAwait(false);
+                    var result = await body(attempt).ConfigureAwait(false);
+                    if (retries is null)
+                        attempt.YieldToRetries();
+                    await attempt.CompleteAsync(cancellationToken).ConfigureAwait(false);
                     return result;
                 }
-                catch (TxnRetryableException e)
-                    when (run is not { MayBeCommitted: true } && call.Remaining > TimeSpan.Zero)
+                catch (TxnRetryableException e) when (!attempt.MayBeCommitted && call.Remaining > TimeSpan.Zero)
                 {
-                    failure = e;
+                    attempt.RollBack();
                     cluster.Telemetry.NoteRetry("transaction", "Conflict", e.Message);
-                }
-
-                // After a write conflict, no backoff is needed: the other transaction has committed or is committing,
-                // so there is progress.
-                if (failure is not WriteConflictException conflict)
-                {
-                    await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
-                }
-                else if (turn?.Key != cluster.RequestKey(conflict.Key))
-                {
-                    turn?.Dispose();
-                    turn = null;
-                    var key = cluster.RequestKey(conflict.Key);
-                    turn = await cluster
-                        .Conflicts.EnterAsync(key, call.Remaining, cancellationToken)
-                        .ConfigureAwait(false)
-                        ?? throw conflict;
+                    retries ??= new RetryPolicy(cluster, call, options is { Pessimistic: true });
+                    await retries.WaitAsync(attempt, e, cluster.Time.GetElapsedTime(began)).ConfigureAwait(false);
                 }
             }
         }
         finally
         {
-            turn?.Dispose();
+            retries?.Dispose();
         }
     }
 

@@ -35,13 +35,10 @@ internal sealed class TxnContext
 
     public ServiceSafePointUpdater SafePoints { get; }
 
-    /// <summary>
-    /// Queues the transactions that have lost a conflict over a key. They run sequentially, so each of them commits at
-    /// its second attempt. If they all ran concurrently, they would conflict repeatedly.
-    /// </summary>
+    /// <summary>Queues the retries of transactions by their <see cref="LostConflict.Guard"/>.</summary>
     public KeyedMutex<ByteString> Conflicts { get; }
 
-    /// <summary>Queues the concurrent calls of each pessimistic transaction.</summary>
+    /// <summary>Queues the concurrent calls of a transaction that must run one at a time.</summary>
     public KeyedMutex<Transaction> CallTurns { get; }
 
     public BackgroundWork Background { get; } = new();

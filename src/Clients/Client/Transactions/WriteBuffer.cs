@@ -21,7 +21,7 @@ internal sealed class BufferedKey(ByteString requestKey)
     /// </summary>
     public bool IsLocked { get; set; }
 
-    /// <summary>The key's lock at its store; null in an optimistic transaction.</summary>
+    /// <summary>The key's lock at its store; null in an optimistic transaction until it commits.</summary>
     public AcquiredLock? Taken { get; set; }
 
     public bool IsWritten => Op != Op.Lock;
@@ -160,23 +160,21 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         return unlocked;
     }
 
-    /// <param name="end">The exclusive end of the range; empty means no limit.</param>
-    /// <returns>
-    /// The keys in the range whose values the transaction knows without asking a store, in key order.
-    /// </returns>
-    public List<BufferedValue> Range(ByteString start, ByteString end)
+    /// <summary>Returns the keys in a range, in key order.</summary>
+    public IEnumerable<BufferedKey> KeysIn(ReadRange range)
     {
-        if (_keys.Max is not { } last || KeyRanges.Compare(start, last.RequestKey) > 0)
+        if (_keys.Max is not { } last || KeyRanges.Compare(range.Start, last.RequestKey) > 0)
             return [];
-        return
-        [
-            .. _keys
-                .GetViewBetween(new BufferedKey(start), last)
-                .TakeWhile(own => !KeyRanges.IsBelow(end, own.RequestKey))
-                .Where(own => own.IsKnown)
-                .Select(own => new BufferedValue(own.RequestKey, own.KnownValue)),
-        ];
+        return _keys
+            .GetViewBetween(new BufferedKey(range.Start), last)
+            .TakeWhile(own => !KeyRanges.IsBelow(range.End, own.RequestKey));
     }
+
+    /// <summary>
+    /// Returns the values in a range that the transaction knows without asking a store, in key order.
+    /// </summary>
+    public List<BufferedValue> KnownValuesIn(ReadRange range) =>
+        [.. KeysIn(range).Where(own => own.IsKnown).Select(own => new BufferedValue(own.RequestKey, own.KnownValue))];
 
     public Savepoint SetSavepoint()
     {

@@ -18,6 +18,11 @@ internal interface ITransport : IStoreTransport, IAsyncDisposable
     /// <summary>Ends the error message if the client cannot connect.</summary>
     string ConnectionAdvice => "is PD running there?";
 
+    /// <summary>
+    /// Waits for a node that starts with the application. That doesn't count towards a call's timeout.
+    /// </summary>
+    Task WaitForStartupAsync(CancellationToken cancellation) => Task.CompletedTask;
+
     /// <summary>Sends a request to PD, or an administrative request to the node itself.</summary>
     /// <param name="address">HOST:PORT of a node's PD port.</param>
     /// <param name="delivery">Shows, after an exception, whether the node may have received the request.</param>

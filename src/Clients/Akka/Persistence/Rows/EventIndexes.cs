@@ -31,7 +31,7 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
     /// <summary>Adds pointers to their outboxes, and commits a transaction that has read already.</summary>
     public async Task CommitAsync(ITransaction transaction, IEnumerable<(IndexName Index, Pointer Pointer)> pointers)
     {
-        var startTs = (long)transaction.StartTimestamp;
+        var startTs = (long)transaction.ReadTimestamp;
         foreach (var index in pointers.GroupBy(entry => entry.Index, entry => entry.Pointer))
         {
             foreach (var (row, some) in index.Chunk(PointersPerRow).Index())
@@ -134,7 +134,7 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
             await transaction.PutAsync(keys.Head(index), Head.Encode(head), cancellationToken).ConfigureAwait(false);
         foreach (var row in rows)
             await transaction.DeleteAsync(row.Key, cancellationToken).ConfigureAwait(false);
-        var snapshotTs = (long)transaction.StartTimestamp;
+        var snapshotTs = (long)transaction.ReadTimestamp;
         return (head, snapshotTs, rows.Count < RowsPerNumbering ? snapshotTs : KeyLayout.StartTsOf(rows[^1].Key));
     }
 

@@ -114,7 +114,7 @@ internal sealed class EventWriter(
             .BatchGetAsync(writes.ConvertAll(write => (TikvBytes)write.HeadKey))
             .ConfigureAwait(false);
         var heads = values.Select(Head.Decode).ToArray();
-        var stamp = (uint)(transaction.StartTimestamp % StampModulus);
+        var stamp = (uint)(transaction.ReadTimestamp % StampModulus);
         var pointers = new List<(IndexName, Pointer)>();
         foreach (var (write, head) in writes.Zip(heads))
         {

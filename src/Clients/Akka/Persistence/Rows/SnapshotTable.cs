@@ -147,7 +147,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
         var isAdmitted = fence.Admits(last) || (isSave && fence.Supersedes(last));
         if (!isAdmitted)
             throw WriterFencedException.BySnapshots(id);
-        var head = fence.NextHead(transaction.StartTimestamp);
+        var head = fence.NextHead(transaction.ReadTimestamp);
         await transaction.PutAsync(keys.SnapshotHead(id), head.ToByteArray(), cancellationToken).ConfigureAwait(false);
     }
 

@@ -1,0 +1,164 @@
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Client.Tests.Transactions;
+
+/// <summary>Tests the retries of slow transactions, while another client keeps incrementing the key "hot".</summary>
+public sealed class RetryTests
+{
+    private static readonly TimeSpan _work = TimeSpan.FromSeconds(2);
+
+    private readonly VirtualTime _time = new();
+    private readonly Random _random = new(1);
+    private readonly FakeCluster _cluster;
+    private int _attempts;
+    private int _increments;
+
+    public RetryTests()
+    {
+        _cluster = new FakeCluster { Time = _time };
+        _cluster.SplitTxn("m");
+        _cluster.PutTxn("other", "old");
+    }
+
+    [Theory]
+    [InlineData(false, TransactionIsolation.Snapshot, "hot")]
+    [InlineData(true, TransactionIsolation.Snapshot, "hot")]
+    [InlineData(false, TransactionIsolation.Serializable, "report")]
+    [InlineData(true, TransactionIsolation.Serializable, "report")]
+    public void Third_attempt_locks_the_key_and_commits(
+        bool isPessimistic,
+        TransactionIsolation isolation,
+        string written
+    ) =>
+        _time.Run(async () =>
+        {
+            await RunBesideWriterAsync(
+                new() { Pessimistic = isPessimistic, Isolation = isolation },
+                async transaction =>
+                {
+                    var value = await transaction.GetObjectAsync<int>("hot");
+                    await Task.Delay(_work, _time);
+                    await transaction.PutObjectAsync(written, value);
+                }
+            );
+            Assert.Equal(3, _attempts);
+        });
+
+    [Fact]
+    public void Optimistic_retry_with_locks_still_reads_its_snapshot_and_conflicts() =>
+        _time.Run(async () =>
+        {
+            await RunWithThirdAttemptAsync(async transaction =>
+            {
+                _cluster.PutTxn("other", "new");
+                Assert.Equal("old", (await transaction.LockAsync("other")).S());
+                Assert.True(transaction.PutAsync("third", "").IsCompletedSuccessfully);
+            });
+            Assert.Equal(4, _attempts);
+            Assert.Null(_cluster.TxnValue("third"));
+        });
+
+    [Fact]
+    public void Optimistic_retry_with_locks_checks_its_inserts() =>
+        _time.Run(async () =>
+        {
+            await Assert.ThrowsAsync<KeyExistsException>(() =>
+                RunWithThirdAttemptAsync(transaction => transaction.InsertAsync("other", "new"))
+            );
+            Assert.Equal("old", _cluster.TxnValue("other"));
+        });
+
+    [Fact]
+    public void Optimistic_body_that_waits_for_a_competitor_gives_up_its_locks() =>
+        _time.Run(async () =>
+        {
+            await RunWithThirdAttemptAsync(_ => IncrementAsync(Connect()));
+            Assert.Equal(4, _attempts);
+        });
+
+    [Fact]
+    public void Retry_that_cannot_get_its_lock_ends_with_the_call_timeout() =>
+        _time.Run(async () =>
+        {
+            var holder = await Connect().BeginAsync(new() { Pessimistic = true });
+            var began = _time.GetTimestamp();
+            await Assert.ThrowsAsync<WriteConflictException>(() =>
+                Connect()
+                    .RunAsync(async transaction =>
+                    {
+                        await transaction.LockAsync("hot");
+                        _cluster.PutTxn("hot", "");
+                        await Assert.ThrowsAsync<WriteConflictException>(() => transaction.CommitAsync());
+                        if (++_attempts == 3)
+                            await holder.LockAsync("hot");
+                    })
+            );
+            Assert.InRange(_time.GetElapsedTime(began).TotalSeconds, 19.5, 21);
+        });
+
+    [Fact]
+    public void Writes_succeed_on_a_disk_that_takes_seven_seconds() =>
+        _time.Run(async () =>
+        {
+            _cluster.OnKv = async (address, request, delivery, attempt) =>
+            {
+                if (address != "n1:1" || request is not (RawPutRequest or RawCASRequest or PrewriteRequest))
+                    return null;
+                delivery.TryMarkSent();
+                var written = new TaskCompletionSource();
+                using var timer = _time.CreateTimer(
+                    _ => written.TrySetResult(),
+                    null,
+                    TimeSpan.FromSeconds(7),
+                    Timeout.InfiniteTimeSpan
+                );
+                attempt.Register(() => written.TrySetCanceled(attempt));
+                await written.Task;
+                return _cluster.Handle(address, request);
+            };
+            var client = await _cluster.ConnectAsync(callTimeout: new TikvClientOptions().CallTimeout);
+            await client.Raw.PutAsync("key", "1");
+            Assert.True((await client.Raw.CompareAndSwapAsync("key", "1".B(), "2")).Swapped);
+            await client.Transactions.RunAsync(transaction => transaction.PutAsync("key", "1"));
+        });
+
+    private Task RunWithThirdAttemptAsync(Func<ITransaction, Task> third) =>
+        RunBesideWriterAsync(new(), async transaction =>
+        {
+            await transaction.PutObjectAsync("hot", await transaction.GetObjectAsync<int>("hot"));
+            await (_attempts == 3 ? third(transaction) : Task.Delay(_work, _time));
+        });
+
+    private async Task RunBesideWriterAsync(TransactionOptions options, Func<ITransaction, Task> body)
+    {
+        var run = Connect().RunAsync(CountAsync, options);
+        var writer = Connect();
+        while (!run.IsCompleted)
+        {
+            await IncrementAsync(writer);
+            await Task.Delay(TimeSpan.FromMilliseconds(100), _time);
+        }
+
+        Assert.Equal(_increments, await writer.GetObjectAsync<int>("hot"));
+        Assert.Equal(0, _cluster.LockCount);
+        await run;
+
+        Task CountAsync(ITransaction transaction)
+        {
+            _attempts++;
+            return body(transaction);
+        }
+    }
+
+    private async Task IncrementAsync(ITransactionClient client)
+    {
+        await client.RunAsync(
+            async transaction =>
+                await transaction.PutObjectAsync("hot", await transaction.LockObjectAsync<int>("hot") + 1),
+            new() { Pessimistic = true }
+        );
+        _increments++;
+    }
+
+    private ITransactionClient Connect() => FlakyLink.WithDelays(_cluster, _random).Client.Transactions;
+}
