@@ -49,9 +49,7 @@ public sealed class PersistenceTests(SharedCluster shared)
     public async Task Value_that_the_default_serializer_cannot_recover_is_not_stored()
     {
         await using var app = await shared.StartAsync();
-        var key = $"{Guid.NewGuid()}";
-        await shared.Cluster.Client.Raw.PutObjectAsync(key, 1);
-        var numbers = await shared.Cluster.Client.Raw.ScanObjectPageAsync<int>(KeyRange.Key(key));
+        var numbers = new List<KeyValuePair<string, int>> { new("figs", 1) };
         foreach (var value in new object[] { numbers, new Found([new("fig", 1)]) })
         {
             var rejection = await Assert.ThrowsAsync<InvalidDataException>(() => app.Entity("a").PersistAsync(value));

@@ -65,7 +65,7 @@ public static class TikvExtensions
     /// The locked keys, each with its value as an object, in key order; empty if no key is available.
     /// </returns>
     /// <inheritdoc cref="ITransaction.LockAvailableAsync"/>
-    public static async Task<IReadOnlyList<KeyValuePair<TikvBytes, T?>>> LockAvailableObjectsAsync<T>(
+    public static async Task<IReadOnlyList<Pair<T>>> LockAvailableObjectsAsync<T>(
         this ITransaction transaction,
         KeyRange range,
         int limit = 1,
@@ -111,7 +111,7 @@ public static class TikvExtensions
 
     /// <summary>Returns the keys of a range, in key order, each with its value as an object.</summary>
     /// <exception cref="InvalidRequestException">The options ask for keys only.</exception>
-    public static IAsyncEnumerable<KeyValuePair<TikvBytes, T?>> ScanObjectsAsync<T>(
+    public static IAsyncEnumerable<Pair<T>> ScanObjectsAsync<T>(
         this IKeyReader reader,
         KeyRange range,
         ScanOptions? options = null,
@@ -124,7 +124,7 @@ public static class TikvExtensions
 
     /// <summary>Returns the keys that begin with a prefix, in key order, each with its value as an object.</summary>
     /// <exception cref="InvalidRequestException">The options ask for keys only.</exception>
-    public static IAsyncEnumerable<KeyValuePair<TikvBytes, T?>> ScanObjectsAsync<T>(
+    public static IAsyncEnumerable<Pair<T>> ScanObjectsAsync<T>(
         this IKeyReader reader,
         TikvBytes prefix,
         ScanOptions? options = null,
@@ -133,7 +133,7 @@ public static class TikvExtensions
 
     /// <summary>Returns the longer tuples that begin with a tuple, in key order, each with its object.</summary>
     /// <exception cref="InvalidRequestException">The options ask for keys only.</exception>
-    public static IAsyncEnumerable<KeyValuePair<TikvBytes, T?>> ScanObjectsAsync<T>(
+    public static IAsyncEnumerable<Pair<T>> ScanObjectsAsync<T>(
         this IKeyReader reader,
         TupleKey prefix,
         ScanOptions? options = null,
@@ -174,7 +174,7 @@ public static class TikvExtensions
 
     /// <summary>Like <see cref="ScanPageAsync"/>, but returns each key with its value as an object.</summary>
     /// <inheritdoc cref="ScanPageAsync"/>
-    public static async Task<Page<KeyValuePair<TikvBytes, T?>>> ScanObjectPageAsync<T>(
+    public static async Task<Page<Pair<T>>> ScanObjectPageAsync<T>(
         this IKeyReader reader,
         KeyRange range,
         string? continuationToken = null,
@@ -340,7 +340,7 @@ public static class TikvExtensions
         }
     }
 
-    private static KeyValuePair<TikvBytes, T?> ToObjectPair<T>(IKeyReader reader, Pair pair) =>
+    private static Pair<T> ToObjectPair<T>(IKeyReader reader, Pair pair) =>
         new(pair.Key, ToObject<T>(reader, pair.Key, pair.Value));
 
     private static void ThrowIfKeysOnly(ScanOptions? options)

@@ -69,6 +69,20 @@ public sealed class RetryTests
         });
 
     [Fact]
+    public void Optimistic_retry_that_only_reads_commits_nothing() =>
+        _time.Run(async () =>
+        {
+            ITransaction? last = null;
+            await RunBesideWriterAsync(new(), async transaction =>
+            {
+                last = transaction;
+                await (_attempts < 3 ? transaction.LockAsync("hot") : transaction.GetAsync("hot"));
+                await Task.Delay(_work, _time);
+            });
+            Assert.Null(last!.CommitTimestamp);
+        });
+
+    [Fact]
     public void Optimistic_body_that_waits_for_a_competitor_gives_up_its_locks() =>
         _time.Run(async () =>
         {

@@ -39,7 +39,7 @@ internal sealed class ClientResults(TikvClient client)
             Add(await reader.BatchGetAsync(keys));
             Add(await reader.BatchGetObjectsAsync<int>(keys));
             Add(await reader.ScanPageAsync(range));
-            Add(await reader.ScanObjectPageAsync<long>(range));
+            Add(await reader.ScanObjectPageAsync<int>(range));
         }
     }
 

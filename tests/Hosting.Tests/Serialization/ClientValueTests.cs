@@ -58,7 +58,8 @@ public sealed class ClientValueTests(HyperionTests.Node node) : IClassFixture<Hy
         (RequestBytes)_binary,
         KeyRange.Prefix(_tuple),
         new Pair(_binary, [1]),
-        new Page<KeyValuePair<TikvBytes, string>>(ListOf(KeyValuePair.Create(_slice, "figs")), "next"),
+        new Page<Pair<string>>(ListOf(new Pair<string>(_slice, "figs")), "next"),
+        new Pair<int>(_slice, 7),
         new RawKeyValue(_tuple, _slice, TimeSpan.FromDays(1)),
         new RawTtl(TimeSpan.Zero),
         new RawCasResult(true, _binary),
@@ -180,7 +181,7 @@ public sealed class ClientValueTests(HyperionTests.Node node) : IClassFixture<Hy
     [Fact]
     public async Task Endpoint_returns_a_typed_page()
     {
-        var page = new Page<KeyValuePair<TikvBytes, TupleKey>>([new(_slice, _tuple)], "next");
+        var page = new Page<Pair<TupleKey>>([new(_slice, _tuple)], "next");
         var builder = WebApplication.CreateSlimBuilder(["--urls", "http://127.0.0.1:0"]);
         builder.Logging.ClearProviders();
         await using var application = builder.Build();

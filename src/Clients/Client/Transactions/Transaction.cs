@@ -29,6 +29,7 @@ internal sealed class Transaction : ITransaction
     /// <summary>The shard of each counter to which this transaction adds; null until it adds to one.</summary>
     private int? _counterShard;
     private volatile bool _takesTurns;
+    private bool _hasChanges;
     private bool _requiresCurrentReads;
 
     /// <inheritdoc cref="TransactionSnapshot(TxnContext, ulong)"/>
@@ -150,7 +151,7 @@ internal sealed class Transaction : ITransaction
     )
     {
         using var running = _lifetime.StartCall();
-        ThrowIfReadOnly();
+        BeginChange();
         // A pessimistic lock loads its value and keeps it, so the values must fit too.
         var options = new ScanOptions { KeysOnly = !_isPessimistic };
         options.Check(start.Span, end.Span);
@@ -194,7 +195,7 @@ internal sealed class Transaction : ITransaction
     )
     {
         using var running = _lifetime.StartCall();
-        ThrowIfReadOnly();
+        BeginChange();
         using (_lifetime.EnterIfOpen())
             _counterShard ??= (int)(_cluster.NextRandom() * CounterEncoding.Shards);
         var key = CounterEncoding.KeyOfShard(counter, _counterShard.Value);
@@ -242,7 +243,7 @@ internal sealed class Transaction : ITransaction
         ArgumentNullException.ThrowIfNull(keys);
         ArgumentOutOfRangeException.ThrowIfLessThan(wait ?? TimeSpan.Zero, TimeSpan.Zero, nameof(wait));
         using var running = _lifetime.StartCall();
-        ThrowIfReadOnly();
+        BeginChange();
         var requestKeys = keys.Select(_cluster.RequestKey).ToList();
         if (wait is not null)
             MayReserve = false;
@@ -271,7 +272,7 @@ internal sealed class Transaction : ITransaction
     )
     {
         using var running = _lifetime.StartCall();
-        ThrowIfReadOnly();
+        BeginChange();
         new ScanOptions().Check(range.Start.Span, range.End.Span);
         if (limit < 1)
             throw new InvalidRequestException($"limit {limit}: lock at least 1 key");
@@ -442,15 +443,22 @@ internal sealed class Transaction : ITransaction
     /// <returns>The commit timestamp; null if there is nothing to commit.</returns>
     private async Task<ulong?> RunCommitAsync(ulong deadline, CancellationToken cancellationToken)
     {
+        // A retry that has only read doesn't need the keys that were reserved for it.
+        if (!_isPessimistic && !_hasChanges)
+        {
+            _locks?.ReleaseAll();
+            _writes.Clear();
+        }
+
         ReadSetValidator? check = null;
-        if (_requiresCurrentReads || (_isSerializable && _writes.Primary is not null))
+        if (_requiresCurrentReads || (_isSerializable && _writes.Keys.Count > 0))
         {
             using (_lifetime.Enter())
                 check = ReadSetValidator.Of(_cluster, _snapshot, _writes);
         }
 
         var call = _cluster.Start("starting a commit", RetrySafety.Read, cancellationToken);
-        if (_writes.Primary is not { } primary)
+        if (_writes is not { Keys.Count: > 0, Primary: { } primary })
         {
             if (check is not null)
                 await check
@@ -612,7 +620,7 @@ internal sealed class Transaction : ITransaction
     )
     {
         using var running = _lifetime.StartCall();
-        ThrowIfReadOnly();
+        BeginChange();
         if (RequestLimits.CheckEntry(key.Span, value.Length) is { } error)
             throw new InvalidRequestException(error);
         var requestKey = _cluster.Keys.ToRequestKey(key.Span);
@@ -752,12 +760,14 @@ internal sealed class Transaction : ITransaction
         _locks.ReleaseAll();
     }
 
-    private void ThrowIfReadOnly()
+    /// <summary>Begins each call that writes or locks.</summary>
+    private void BeginChange()
     {
         if (_isReadOnly)
             throw new InvalidRequestException(
                 "a transaction with a given start timestamp can only read, because another one may have the same "
                     + "timestamp: begin one without it, and compare the values that must not have changed"
             );
+        _hasChanges = true;
     }
 }
