@@ -49,6 +49,17 @@ public sealed partial class StoredObjectTests
     }
 
     [Fact]
+    public void Getter_that_hides_its_field_or_throws_is_named()
+    {
+        var serializer = new TikvClientOptions().Serializer;
+        Assert.Equal(3, serializer.Deserialize<Crate>(serializer.Serialize(new Crate { Stock = 3 }))!.Stock);
+        Assert.Contains("Crate.Stock", Refuse(new Crate { Stock = -3 }));
+        Assert.Contains("Crate.Mean", Refuse(new Crate { Prices = [] }));
+
+        string Refuse(Crate crate) => Assert.Throws<NotSupportedException>(() => serializer.Serialize(crate)).Message;
+    }
+
+    [Fact]
     public void Types_without_a_matching_constructor_come_back()
     {
         Assert.Equal(300, Copy(new Price(euros: 3)).Cents);
@@ -363,4 +374,26 @@ public sealed partial class StoredObjectTests
     [JsonSerializable(typeof(Account))]
     [JsonSerializable(typeof(Dog))]
     private sealed partial class EntityJson : JsonSerializerContext;
+
+    private sealed class Crate
+    {
+        private int _stock;
+        private string? _label;
+
+        public int Stock
+        {
+            get => Math.Max(0, _stock);
+            set => _stock = value;
+        }
+
+        public string Label
+        {
+            get => _label ?? "";
+            set => _label = value;
+        }
+
+        public List<int> Prices { get; init; } = [1];
+
+        public double Mean => Prices.Average();
+    }
 }

@@ -1,8 +1,9 @@
+using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tests.Transactions;
 
-/// <summary>Tests the retries of slow transactions, while another client keeps incrementing the key "hot".</summary>
+/// <summary>Tests how <c>RunAsync</c> retries slow transactions, and bodies that wait for each other.</summary>
 public sealed class RetryTests
 {
     private static readonly TimeSpan _work = TimeSpan.FromSeconds(2);
@@ -82,13 +83,30 @@ public sealed class RetryTests
             Assert.Null(last!.CommitTimestamp);
         });
 
-    [Fact]
-    public void Optimistic_body_that_waits_for_a_competitor_gives_up_its_locks() =>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Bodies_that_take_a_mutex_do_not_deadlock_with_their_reserved_keys(bool isPessimistic) =>
         _time.Run(async () =>
         {
-            await RunWithThirdAttemptAsync(_ => IncrementAsync(Connect()));
-            Assert.Equal(4, _attempts);
+            var mutex = new KeyedMutex<string>(_cluster.Callers, _time);
+            await RunCallersAsync(new() { Pessimistic = isPessimistic }, async (_, _, transaction) =>
+            {
+                await transaction.GetAsync("hot");
+                using var held = await mutex.EnterAsync("mutex", TimeSpan.FromHours(1), default);
+                await GetAndPutAsync(transaction, "hot");
+                await transaction.CommitAsync();
+            });
+            Assert.Equal("48", _cluster.TxnValue("hot"));
         });
+
+    [Fact]
+    public void Nested_transactions_do_not_deadlock_in_the_queues_of_retries() =>
+        _time.Run(() => RunCallersAsync(new(), async (caller, client, transaction) =>
+            {
+                await GetAndPutAsync(transaction, caller < 8 ? "a" : "b");
+                await client.RunAsync(inner => GetAndPutAsync(inner, caller < 8 ? "b" : "a"));
+            }));
 
     [Fact]
     public void Retry_that_cannot_get_its_lock_ends_with_the_call_timeout() =>
@@ -135,6 +153,23 @@ public sealed class RetryTests
             Assert.True((await client.Raw.CompareAndSwapAsync("key", "1".B(), "2")).Swapped);
             await client.Transactions.RunAsync(transaction => transaction.PutAsync("key", "1"));
         });
+
+    private static async Task GetAndPutAsync(ITransaction transaction, string key) =>
+        await transaction.PutObjectAsync(key, await transaction.GetObjectAsync<int>(key) + 1);
+
+    /// <summary>Runs a body three times for each of 16 callers, on two clients.</summary>
+    private Task RunCallersAsync(TransactionOptions options, Func<int, ITransactionClient, ITransaction, Task> body)
+    {
+        ITransactionClient[] clients = [Connect(), Connect()];
+        return Task.WhenAll(Enumerable.Range(0, 16).Select(CallAsync));
+
+        async Task CallAsync(int caller)
+        {
+            var client = clients[caller % 2];
+            for (var i = 0; i < 3; i++)
+                await client.RunAsync(transaction => body(caller, client, transaction), options);
+        }
+    }
 
     private Task RunWithThirdAttemptAsync(Func<ITransaction, Task> third) =>
         RunBesideWriterAsync(new(), async transaction =>

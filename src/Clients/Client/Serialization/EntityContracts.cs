@@ -23,7 +23,7 @@ internal sealed class EntityContracts(IJsonTypeInfoResolver inner) : IJsonTypeIn
         if (TypeFields.IsSystem(type))
         {
             if (!CanRead(contract))
-                ExplainFailingGetters(contract);
+                ExplainFailingGetters(contract.Properties, _ => RoundTripCheck.NeedsConverter(type));
             return contract;
         }
 
@@ -31,6 +31,9 @@ internal sealed class EntityContracts(IJsonTypeInfoResolver inner) : IJsonTypeIn
             contract.Properties[i] = MakeSettable(contract, contract.Properties[i]);
         if (contract.CreateObject is null && !type.IsAbstract)
             ChooseConstructor(contract);
+        ExplainFailingGetters(contract.Properties.Where(property => !TypeFields.IsStored(property)), property =>
+            $"The computed property {type.Name}.{TypeFields.NameOf(property)} throws: mark it [JsonIgnore]."
+        );
         return contract;
     }
 
@@ -148,9 +151,12 @@ internal sealed class EntityContracts(IJsonTypeInfoResolver inner) : IJsonTypeIn
     }
 
     /// <summary>Explains getters that throw, such as <c>IPAddress.ScopeId</c>. JSON adds the path.</summary>
-    private static void ExplainFailingGetters(JsonTypeInfo contract)
+    private static void ExplainFailingGetters(
+        IEnumerable<JsonPropertyInfo> properties,
+        Func<JsonPropertyInfo, string> explain
+    )
     {
-        foreach (var property in contract.Properties.Where(p => p.Get is not null))
+        foreach (var property in properties.Where(p => p.Get is not null))
         {
             var get = property.Get!;
             property.Get = owner =>
@@ -161,7 +167,7 @@ internal sealed class EntityContracts(IJsonTypeInfoResolver inner) : IJsonTypeIn
                 }
                 catch (Exception e)
                 {
-                    throw new NotSupportedException(RoundTripCheck.NeedsConverter(contract.Type), e);
+                    throw new NotSupportedException(explain(property), e);
                 }
             };
         }

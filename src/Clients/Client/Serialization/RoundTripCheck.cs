@@ -245,13 +245,20 @@ internal sealed class RoundTripCheck(JsonSerializerOptions options)
         return _members.GetOrAdd(key, new Members([.. stored], [.. hidden]));
     }
 
-    /// <summary>Prefers the field of a get-only property, whose getter may hide a part of it.</summary>
+    /// <summary>Prefers a property's field, because its getter may hide a part of it.</summary>
     private static Func<object, object?> StateOf(JsonPropertyInfo property)
     {
+        var get = property.Get!;
         var field = TypeFields.BackingField(property.AttributeProvider);
-        var isGetOnly = property.AttributeProvider is PropertyInfo { CanWrite: false };
-        return isGetOnly && field?.FieldType == property.PropertyType ? field.GetValue : property.Get!;
+        if (field?.FieldType != property.PropertyType || IsAutomatic(property))
+            return get;
+        // A getter may turn null into an empty value.
+        return owner =>
+            field.GetValue(owner) ?? (get(owner) is ("" or ICollection { Count: 0 }) and var empty ? empty : null);
     }
+
+    private static bool IsAutomatic(JsonPropertyInfo property) =>
+        (property.AttributeProvider as PropertyInfo)?.GetMethod?.IsDefined(typeof(CompilerGeneratedAttribute)) != false;
 
     private sealed record Members(
         (string Name, Func<object, object?> Get, JsonTypeInfo Declared)[] Stored,

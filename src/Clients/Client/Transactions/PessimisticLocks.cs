@@ -190,14 +190,11 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, bool l
         }
     }
 
-    /// <summary>Releases the present locks in the background.</summary>
-    public void ReleaseTaken() => Release(_requested);
-
     /// <summary>Releases all locks in the background, and lets no call take another one.</summary>
     public void ReleaseAll()
     {
         _end.Cancel();
-        ReleaseTaken();
+        Release(_requested);
         Forget();
     }
 

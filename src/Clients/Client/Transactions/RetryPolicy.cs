@@ -1,5 +1,4 @@
 using Google.Protobuf;
-using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Transactions;
@@ -29,14 +28,17 @@ internal sealed class RetryPolicy(TxnContext cluster, Call call, bool isPessimis
     private const int FewKeys = 16;
 
     private static readonly TimeSpan _slowAttempt = TimeSpan.FromMilliseconds(250);
-    private static readonly TimeSpan _minHoldTime = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan _minStallTime = TimeSpan.FromSeconds(1);
 
     private readonly List<ByteString> _lostKeys = [];
     private List<ByteString> _reserved = [];
     private KeyedMutex<ByteString>.Turn? _turn;
     private TxnRetryableException? _failure;
-    private ITimer? _holdTimer;
-    private TimeSpan _holdTime;
+    private ByteString? _guard;
+    private ITimer? _stallTimer;
+
+    /// <summary>How long a body may take. Only the first conflict sets it, because stalls prolong attempts.</summary>
+    private TimeSpan _stallTime;
 
     /// <summary>
     /// How long a retry keeps its turn while it waits for its locks. Otherwise the whole client would have only one
@@ -50,8 +52,7 @@ internal sealed class RetryPolicy(TxnContext cluster, Call call, bool isPessimis
     public async Task WaitAsync(Transaction attempt, TxnRetryableException failure, TimeSpan duration)
     {
         _failure = failure;
-        _holdTime = Durations.Max(_holdTime, _minHoldTime + (2 * duration));
-        _holdTimer?.Dispose();
+        _stallTimer?.Dispose();
         if (attempt.Conflict is not { } lost)
         {
             await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
@@ -59,8 +60,11 @@ internal sealed class RetryPolicy(TxnContext cluster, Call call, bool isPessimis
         }
 
         var isFirst = _lostKeys.Count == 0;
+        if (isFirst)
+            _stallTime = _minStallTime + (2 * duration);
         _reserved = attempt.MayReserve ? ChooseKeys(lost, duration) : [];
         _lostKeys.Add(lost.Key);
+        _guard = lost.Guard;
         var keepsTurn = _turn?.Key == lost.Guard;
         if (!keepsTurn)
             _turn?.Dispose();
@@ -77,9 +81,34 @@ internal sealed class RetryPolicy(TxnContext cluster, Call call, bool isPessimis
     /// <exception cref="TxnRetryableException">There was a deadlock, or the call's time is over.</exception>
     public async Task PrepareAsync(Transaction attempt)
     {
-        attempt.RetryTurn = _turn;
-        if (_reserved.Count == 0)
+        if (_guard is null)
             return;
+        if (cluster.StalledGuards.Contains(_guard))
+        {
+            _turn?.Dispose();
+            return;
+        }
+
+        attempt.RetryTurn = _turn;
+        if (_reserved.Count > 0)
+            await ReserveAsync(attempt, _guard).ConfigureAwait(false);
+        attempt.UnclaimedGuard = _guard;
+        _stallTimer = Schedule(_stallTime, () => EndStall(attempt));
+    }
+
+    public void Dispose()
+    {
+        _stallTimer?.Dispose();
+        _turn?.Dispose();
+    }
+
+    private static TxnRetryableException Stalled() =>
+        new(
+            "a retry has kept a contended key locked while it was waiting for something else: run the transaction again"
+        );
+
+    private async Task ReserveAsync(Transaction attempt, ByteString guard)
+    {
         try
         {
             using var turnTimer = Schedule(_turnTime, () => attempt.RetryTurn?.Dispose());
@@ -91,15 +120,31 @@ internal sealed class RetryPolicy(TxnContext cluster, Call call, bool isPessimis
             throw _failure!;
         }
 
-        // An optimistic body doesn't expect to hold locks, and may wait for something that waits for them.
-        if (!isPessimistic)
-            _holdTimer = Schedule(_holdTime, attempt.ReleaseReserved);
+        if (cluster.StalledGuards.Contains(guard))
+            throw Stalled();
     }
 
-    public void Dispose()
+    /// <summary>
+    /// A body doesn't know of its turn and its reserved keys, and may wait for whoever waits for them.
+    /// </summary>
+    private void EndStall(Transaction attempt)
     {
-        _holdTimer?.Dispose();
-        _turn?.Dispose();
+        if (!attempt.IsOpen)
+            return;
+        if (attempt.HasRunningCalls)
+        {
+            _stallTimer?.Change(_minStallTime, Timeout.InfiniteTimeSpan);
+            return;
+        }
+
+        if (attempt.UnclaimedGuard is { } guard)
+        {
+            cluster.StalledGuards.Add(guard, _stallTime);
+            if (_reserved.Count > 0)
+                attempt.Abort(Stalled());
+        }
+
+        attempt.RetryTurn?.Dispose();
     }
 
     private ITimer Schedule(TimeSpan delay, Action action) =>

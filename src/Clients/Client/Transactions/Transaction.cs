@@ -75,6 +75,11 @@ internal sealed class Transaction : ITransaction
     /// <summary>The turn that the transaction holds in <see cref="TxnContext.Conflicts"/>; null if none.</summary>
     internal KeyedMutex<ByteString>.Turn? RetryTurn { get; set; }
 
+    /// <summary>The guard for which a retry has queued; null once the application has locked it itself.</summary>
+    internal ByteString? UnclaimedGuard { get; set; }
+
+    internal bool HasRunningCalls => _lifetime.HasRunningCalls;
+
     public async Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default)
     {
         using var running = _lifetime.StartCall();
@@ -392,16 +397,6 @@ internal sealed class Transaction : ITransaction
             _snapshot.MoveTo(0);
     }
 
-    /// <summary>Releases the locks of an optimistic transaction, unless it is committing.</summary>
-    internal void ReleaseReserved()
-    {
-        using (_lifetime.Enter())
-        {
-            if (IsOpen)
-                _locks?.ReleaseTaken();
-        }
-    }
-
     /// <summary>Lets this client's retries go first if this transaction competes with them.</summary>
     /// <exception cref="WriteConflictException">It does, and is rolled back.</exception>
     internal void YieldToRetries()
@@ -643,6 +638,8 @@ internal sealed class Transaction : ITransaction
         CancellationToken cancellationToken
     )
     {
+        if (UnclaimedGuard is { } guard && requestKeys.Contains(guard))
+            UnclaimedGuard = null;
         List<KeyToLock> wanted;
         using (_lifetime.EnterIfOpen())
             wanted = _writes
@@ -751,7 +748,7 @@ internal sealed class Transaction : ITransaction
     }
 
     /// <summary>Rolls the transaction back, unless it has ended or is committing.</summary>
-    private void Abort(Exception? failure)
+    internal void Abort(Exception? failure)
     {
         if (!_lifetime.TryAbort(failure) || _locks is null)
             return;

@@ -17,6 +17,8 @@ internal sealed class TransactionLifetime(Transaction transaction)
 
     public bool IsOpen => !_hasEnded;
 
+    public bool HasRunningCalls => Volatile.Read(ref _runningCalls) > 0;
+
     public bool IsCommitting => _commit is { Task.IsCompleted: false };
 
     /// <summary>The error that has ended the transaction; null if none.</summary>

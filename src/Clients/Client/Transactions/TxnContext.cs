@@ -20,6 +20,7 @@ internal sealed class TxnContext
     {
         _connection = connection;
         Conflicts = new KeyedMutex<ByteString>(connection.Callers, connection.Environment.Time);
+        StalledGuards = new StalledGuards(connection.Environment.Time);
         CallTurns = new KeyedMutex<Transaction>(connection.Callers, connection.Environment.Time);
         Locks = new LockResolver(this);
         SafePoints = new ServiceSafePointUpdater(connection.Pd, connection.Timestamps, connection.Environment, Closing);
@@ -37,6 +38,8 @@ internal sealed class TxnContext
 
     /// <summary>Queues the retries of transactions by their <see cref="LostConflict.Guard"/>.</summary>
     public KeyedMutex<ByteString> Conflicts { get; }
+
+    public StalledGuards StalledGuards { get; }
 
     /// <summary>Queues the concurrent calls of a transaction that must run one at a time.</summary>
     public KeyedMutex<Transaction> CallTurns { get; }
