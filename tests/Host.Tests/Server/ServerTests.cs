@@ -10,6 +10,9 @@ namespace TiKvActors.Host.Tests.Server;
 /// <summary>Tests clusters of separate node processes: how they form, lose nodes, and take them back.</summary>
 public class ServerTests(ITestOutputHelper print)
 {
+    /// <summary>PD considers a killed store alive, however long its successor takes to start.</summary>
+    private const string PatientPd = "--set tikv.pd.store-disconnect-time=5m";
+
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Cluster_of_three_survives_the_loss_of_any_server()
@@ -206,7 +209,7 @@ public class ServerTests(ITestOutputHelper print)
         using var root = new TemporaryDirectory();
         await using var cluster = new ServerCluster(3, print) { Members = 1, Root = root.Path };
         await Task.WhenAll(
-            cluster.Launch(0).ReadyAsync(),
+            cluster.Launch(0, PatientPd).ReadyAsync(),
             cluster.Launch(1, "--role store").ReadyAsync(),
             cluster.Launch(2, "--role store").ReadyAsync()
         );
@@ -298,7 +301,8 @@ public class ServerTests(ITestOutputHelper print)
     {
         using var root = new TemporaryDirectory();
         await using var cluster = new ServerCluster(3, print) { Root = root.Path };
-        await cluster.StartAsync(0, 1, 2);
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(node => cluster.Launch(node, PatientPd).ReadyAsync()));
+        await cluster.AreMembersAsync(0, 1, 2);
         await cluster[2].KillAsync();
         Directory.Delete(root.File("node-2"), recursive: true);
         var empty = cluster.Launch(2);
