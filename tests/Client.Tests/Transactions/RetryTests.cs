@@ -38,6 +38,10 @@ public sealed class RetryTests
                 async transaction =>
                 {
                     var value = await transaction.GetObjectAsync<int>("hot");
+                    Assert.Equal(
+                        value,
+                        await Connect().SnapshotAt(transaction.ReadTimestamp).GetObjectAsync<int>("hot")
+                    );
                     await Task.Delay(_work, _time);
                     await transaction.PutObjectAsync(written, value);
                 }

@@ -386,13 +386,15 @@ internal sealed class Transaction : ITransaction
     }
 
     /// <summary>
-    /// Locks keys at their stores, before the application's first call. An optimistic transaction still behaves as one:
-    /// its first read takes its snapshot, and only its commit relies on locks.
+    /// Locks keys at their stores, before the application's first call. That changes nothing about its calls. An
+    /// optimistic transaction relies on locks only in its commit.
     /// </summary>
     internal async Task ReserveAsync(List<ByteString> requestKeys, TimeSpan wait, CancellationToken cancellationToken)
     {
         using var running = _lifetime.StartCall();
         await LockAtStoresAsync(requestKeys, LockPurpose.Read, wait, cancellationToken).ConfigureAwait(false);
+        using (_lifetime.EnterIfOpen())
+            requestKeys.ForEach(key => _writes.Find(key)!.IsOnlyReserved = true);
         if (!_isPessimistic)
             _snapshot.MoveTo(0);
     }
@@ -439,7 +441,7 @@ internal sealed class Transaction : ITransaction
     private async Task<ulong?> RunCommitAsync(ulong deadline, CancellationToken cancellationToken)
     {
         // A retry that has only read doesn't need the keys that were reserved for it.
-        if (!_isPessimistic && !_hasChanges)
+        if (!_hasChanges)
         {
             _locks?.ReleaseAll();
             _writes.Clear();
@@ -645,16 +647,25 @@ internal sealed class Transaction : ITransaction
             wanted = _writes
                 .FindUnlocked(requestKeys)
                 .ConvertAll(key => new KeyToLock(key, _snapshot.MustBeUnchanged(key, purpose)));
-        if (wanted.Count == 0)
-            return;
-        var primary = _writes.Primary ?? wanted[0].Key;
-        var taken = await TakeLocksAsync(
-                locks =>
-                    locks.TakeAsync(wanted, primary, Math.Max(StartTimestamp, ReadTimestamp), wait, cancellationToken),
-                wanted.Count,
-                cancellationToken
-            )
-            .ConfigureAwait(false);
+        AcquiredLock[] taken = [];
+        if (wanted.Count > 0)
+        {
+            var primary = _writes.Primary ?? wanted[0].Key;
+            taken = await TakeLocksAsync(
+                    locks =>
+                        locks.TakeAsync(
+                            wanted,
+                            primary,
+                            Math.Max(StartTimestamp, ReadTimestamp),
+                            wait,
+                            cancellationToken
+                        ),
+                    wanted.Count,
+                    cancellationToken
+                )
+                .ConfigureAwait(false);
+        }
+
         using (_lifetime.EnterIfOpen())
         {
             for (var i = 0; i < taken.Length; i++)
@@ -662,6 +673,8 @@ internal sealed class Transaction : ITransaction
                 _writes.Lock(wanted[i].Key, _isPessimistic ? taken[i] : null);
                 _snapshot.NoteLock(wanted[i].Key, taken[i], purpose);
             }
+
+            requestKeys.ForEach(key => _writes.Find(key)!.IsOnlyReserved = false);
         }
     }
 

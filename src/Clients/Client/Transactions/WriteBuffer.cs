@@ -24,13 +24,18 @@ internal sealed class BufferedKey(ByteString requestKey)
     /// <summary>The key's lock at its store; null in an optimistic transaction until it commits.</summary>
     public AcquiredLock? Taken { get; set; }
 
+    /// <summary>
+    /// True if a retry has locked the key, and the application has not. Reads still use the snapshot.
+    /// </summary>
+    public bool IsOnlyReserved { get; set; }
+
     public bool IsWritten => Op != Op.Lock;
 
     /// <summary>The index of the key's last record in the buffer's undo log; negative if there is none.</summary>
     public int UndoIndex { get; set; } = -1;
 
     /// <summary>True if the transaction can read the key without asking a store.</summary>
-    public bool IsKnown => IsWritten || Taken is not null;
+    public bool IsKnown => IsWritten || (Taken is not null && !IsOnlyReserved);
 
     /// <summary>The value that the transaction reads if <see cref="IsKnown"/>; null if the key is absent.</summary>
     public ByteString? KnownValue =>
