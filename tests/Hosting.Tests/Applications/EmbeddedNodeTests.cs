@@ -77,11 +77,15 @@ public sealed class EmbeddedNodeTests : IDisposable
                 node.Client.CallTimeout = timeout;
             })
         );
-        Task<string?> reading;
         using (var unstarted = _application.Build(services => services.AddTikvNode(_application.Place)))
-        {
             await unstarted.Services.GetRequiredService<TikvService>().Client.Raw.PutAsync("seed", "sown");
-            // The second node waits for the first one's directory, for longer than the call's timeout.
+
+        var place = new TikvNodeOptions();
+        _application.Place(place);
+        Task<string?> reading;
+        // A previous process holds the directory for longer than the call's timeout.
+        using (File.OpenWrite(Path.Combine(place.DataDirectory!, "LOCK")))
+        {
             reading = host.Services.GetRequiredService<ITikvClient>().Raw.GetStringAsync("seed");
             await Task.Delay(timeout);
         }
