@@ -68,7 +68,8 @@ public sealed class JsonTikvSerializer : ITikvSerializer
         catch (JsonException e)
         {
             throw new NotSupportedException(
-                $"{typeof(T).Name} cannot be stored. If a member is computed or refers to its parent, mark it [JsonIgnore]. "
+                $"{typeof(T).Name} cannot be stored. "
+                    + "If a member is computed or refers to its parent, mark it [JsonIgnore]. "
                     + e.Message,
                 e
             );
