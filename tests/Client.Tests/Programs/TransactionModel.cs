@@ -19,7 +19,7 @@ internal sealed class TransactionModel(
 {
     private readonly HashSet<string> _read = [];
 
-    /// <summary>The locked keys that nobody else may write between the snapshot and the commit.</summary>
+    /// <summary>The locked keys that no other transaction may write between the snapshot and the commit.</summary>
     private readonly HashSet<string> _unchanged = [];
 
     /// <summary>The latest values of the keys that are locked pessimistically.</summary>

@@ -103,7 +103,10 @@ internal sealed class EntityContracts(IJsonTypeInfoResolver inner) : IJsonTypeIn
         return property;
     }
 
-    /// <summary>Prefers a constructor without parameters, as EF Core does: the others create a new entity.</summary>
+    /// <summary>
+    /// Chooses the constructor for reads. It prefers one without parameters, because the others often initialize a new
+    /// entity, for example with a new id.
+    /// </summary>
     private static void ChooseConstructor(JsonTypeInfo contract)
     {
         var type = contract.Type;

@@ -125,7 +125,8 @@ internal sealed class RetryPolicy(TxnContext cluster, Call call, bool isPessimis
     }
 
     /// <summary>
-    /// A body doesn't know of its turn and its reserved keys, and may wait for whoever waits for them.
+    /// Takes the turn and the reserved keys from an idle retry. Its body may be waiting for another transaction that
+    /// needs them, which would be a deadlock.
     /// </summary>
     private void EndStall(Transaction attempt)
     {

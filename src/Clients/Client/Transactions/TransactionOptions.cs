@@ -6,7 +6,7 @@ public sealed record TransactionOptions
     /// <summary>
     /// True (pessimistic): each write locks its key immediately and waits for the locks of other transactions.
     /// Conflicts then show at the write and not at the commit. This is better if many transactions write the same keys.
-    /// False (optimistic): the client sends no writes before the commit.
+    /// False (optimistic): the client sends no writes before the commit. Only a retry may lock contended keys earlier.
     /// </summary>
     public bool Pessimistic { get; init; }
 
