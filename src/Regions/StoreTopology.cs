@@ -41,8 +41,10 @@ internal sealed class StoreTopology(ulong storeId, TimeSpan tickInterval)
         CountExtraTicks();
     }
 
-    /// <summary>Discards the round trip to a store that no longer responds. Called by the same thread.</summary>
-    public void NoteProbe(ulong otherId)
+    /// <summary>
+    /// Discards the round trips to a store once it has missed several samples. Called by the same thread.
+    /// </summary>
+    public void NoteSilence(ulong otherId)
     {
         var unanswered = _unanswered.GetValueOrDefault(otherId) + 1;
         _unanswered[otherId] = unanswered;

@@ -286,6 +286,27 @@ public class RawApiFailureTests
         Assert.Equal(3, _cluster.KvRequests.Select(r => r.Address).Distinct().Count());
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Leader_behind_a_firewall_is_named_with_its_address(bool dropsPackets)
+    {
+        await using var tikv = await _cluster.ConnectAsync(Impatient, callTimeout: TimeSpan.FromSeconds(2));
+        Protocol.Metapb.Peer? leader = null;
+        _cluster.OnKv = async (address, request, delivery, attempt) =>
+        {
+            if (address != "n1:1")
+                return FakeCluster.Failed(request, RegionErrors.NotLeader(1, leader));
+            leader = request.Context.Peer;
+            delivery.LacksConnection = true;
+            if (dropsPackets)
+                await Task.Delay(Timeout.Infinite, attempt);
+            throw new NodeUnreachableException(address, "connection refused");
+        };
+        var e = await Assert.ThrowsAsync<DeadlineExceededException>(() => tikv.Raw.PutAsync(K, K));
+        Assert.Contains("the region's leader does not respond (store 1 at n1:1", e.Message);
+    }
+
     [Fact]
     public async Task Region_without_a_quorum_is_reported_with_the_response_of_each_store()
     {

@@ -380,8 +380,7 @@ public sealed class StoreRegistryTests
         Heartbeat(1);
         Assert.Equal((StoreCondition.Removing, StoreCondition.Removing), (Status(4).Condition, Status(5).Condition));
         Assert.Contains(
-            "its node is member 7 of the meta group: "
-                + "first use tkv ctl member replace 7 NEW-ID HOST:PORT, or tkv ctl member remove 7",
+            "its node is member 7 of the meta group: use tkv ctl cluster remove host:4",
             Status(4).WaitsFor
         );
 

@@ -22,6 +22,27 @@ public class LinkFlowControlTests
     private double _bytesPerSecond = 2_500_000;
 
     [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Stalled_links_share_their_memory_and_leave_room_for_another(bool sendersObey)
+    {
+        var limits = LinkLimits.Default with { MemoryBytes = 48 << 20 };
+        var queued = new AtomicCounter();
+        var links = Enumerable.Range(0, 9).Select(_ => new LinkFlowControl(limits, queued, 1, () => { })).ToList();
+        for (var round = 0; round < 100; round++)
+        {
+            foreach (var link in links.Skip(1).Where(link => !sendersObey || link.Backlog.AdmitsResponse(1 << 20)))
+                link.Send(new LinkMessage(Append(region: 1, 1 << 20)));
+        }
+
+        Assert.InRange(queued.Value, 32 << 20, 49 << 20);
+        Assert.Equal(sendersObey, links.TrueForAll(link => link.DroppedMessages == 0));
+        Assert.True(links[0].Backlog.AdmitsResponse(1 << 20));
+        links[0].Send(new LinkMessage(Append(region: 1, 1 << 20)));
+        Assert.Equal(0, links[0].DroppedMessages);
+    }
+
+    [Theory]
     [InlineData(20, 1, 1)]
     [InlineData(20, 1, 4)]
     [InlineData(20, 20, 2)]
@@ -188,8 +209,12 @@ public class LinkFlowControlTests
         {
             _test = test;
             // The position wraps around in every test.
-            Sender = new LinkFlowControl(LinkLimits.Default, uint.MaxValue - 100_000, () => test.At(test._now, Flush));
-            _receiver = new LinkFlowControl(LinkLimits.Default, 7, () => test.At(test._now, Flush));
+            Sender = new LinkFlowControl(LinkLimits.Default, new AtomicCounter(), uint.MaxValue - 100_000, () =>
+                test.At(test._now, Flush)
+            );
+            _receiver = new LinkFlowControl(LinkLimits.Default, new AtomicCounter(), 7, () =>
+                test.At(test._now, Flush)
+            );
             test._links.Add(this);
             test.At(test._now, Tick);
         }

@@ -19,7 +19,7 @@ public class StoreTopologyTests
             topology.NoteRoundTrip(store, TimeSpan.FromMilliseconds(milliseconds));
         Assert.Equal(6, topology.ExtraTicks);
         for (var probe = 0; probe < 6; probe++)
-            topology.NoteProbe(4);
+            topology.NoteSilence(4);
         Assert.Equal(1, topology.ExtraTicks);
     }
 }

@@ -6,8 +6,11 @@ image:
   tag: ""
   pullSecrets: []
 
-# The number of pods. Each has a store. Remove the stores of the last pods before you lower it.
+# The number of pods. Each has a store.
 replicas: 3
+
+# To lower replicas, remove the nodes of the last pods (`tkv ctl cluster remove`), and confirm that here: [3, 4].
+removedPods: []
 
 # How many pods, counted from the first, bootstrap the cluster and keep PD's state. Later, `tkv ctl member` changes the PD nodes.
 pdNodes: 3

@@ -1,6 +1,7 @@
 using Akka.Actor;
 using Akka.Cluster;
 using Akka.Event;
+using Akka.Remote;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Network;
 using TiKvActors.Cluster.History;
@@ -42,6 +43,8 @@ internal sealed class NodeEventRecorder : UntypedActor
     {
         switch (message)
         {
+            case Warning warning when IsAboutLateHeartbeat(warning):
+                break;
             case LogEvent entry:
                 Record(entry);
                 break;
@@ -76,6 +79,14 @@ internal sealed class NodeEventRecorder : UntypedActor
                 break;
         }
     }
+
+    /// <summary>
+    /// Akka warns of every late heartbeat. If the delays matter, the node becomes unreachable or degraded, which are
+    /// events of their own.
+    /// </summary>
+    private static bool IsAboutLateHeartbeat(Warning warning) =>
+        warning.LogClass is { Name: "ClusterHeartbeatSender" }
+        || warning.LogClass?.IsAssignableTo(typeof(FailureDetector)) == true;
 
     private void Record(Member member, string what) =>
         _events.Record(Kind.Membership, $"Node {member.Address.HostAndPort()} {what}");

@@ -21,17 +21,10 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
     /// <summary>How long another node may take to respond.</summary>
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(2);
 
-    /// <summary>
-    /// Round trips are measured at the long interval on an idle node, and at the short one while reports are read.
-    /// </summary>
-    private static readonly TimeSpan _idleProbeInterval = TimeSpan.FromSeconds(30);
-    private static readonly TimeSpan _busyProbeInterval = TimeSpan.FromSeconds(1);
-
     private readonly TikvExtension _tikv;
     private readonly NodeMonitoringData _records = NodeMonitoringData.Get(Context.System);
     private readonly AkkaCluster _cluster = AkkaCluster.Get(Context.System);
     private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
-    private readonly RoundTripMonitor _roundTrips;
     private readonly NodeReporter _reporter;
     private long _sampledAt = Stopwatch.GetTimestamp();
     private TimeSpan _cpuTime = Environment.CpuUsage.TotalTime;
@@ -41,12 +34,8 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
 
     public NodeMonitor(TikvExtension tikv)
     {
-        var system = Context.System;
         _tikv = tikv;
-        _roundTrips = new RoundTripMonitor(address =>
-            system.ActorAt(address, NodePaths.MonitorName).Ask<ActorIdentity>(new Identify(null), _timeout)
-        );
-        _reporter = new NodeReporter(system, tikv, _roundTrips);
+        _reporter = new NodeReporter(Context.System, tikv);
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
@@ -67,11 +56,9 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
         {
             case TakeSample:
                 _records.History.Add(Sample());
-                _roundTrips.Refresh(OtherMembers(), _idleProbeInterval);
                 ScheduleSample();
                 break;
             case NodeReportRequest request:
-                _roundTrips.Refresh(OtherMembers(), _busyProbeInterval);
                 _reporter.ReportAsync(request, _storeId).PipeTo(Sender);
                 break;
             case SetLogLevelRequest request
@@ -110,9 +97,6 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
         return sample;
     }
 
-    private List<ClusterMember> OtherMembers() =>
-        [.. ClusterAdministration.State(_cluster).Members.Where(m => m.Address != _tikv.Address)];
-
     /// <returns>Why the level has not changed; empty if it has.</returns>
     private string SetLogLevel(string name)
     {
@@ -145,7 +129,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
 
     private void Forward(string address, string level)
     {
-        if (!OtherMembers().Any(m => m.Address == address && !m.Unreachable))
+        if (!ClusterAdministration.State(_cluster).Members.Any(m => m.Address == address && !m.Unreachable))
         {
             Sender.Tell(
                 new SetLogLevelResponse { Error = $"{Quoted(address)} is not a reachable member of the cluster" }

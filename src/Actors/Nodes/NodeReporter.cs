@@ -15,7 +15,7 @@ using AkkaCluster = Akka.Cluster.Cluster;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>Builds a node's reports on the thread pool. Thread-safe.</summary>
-internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, RoundTripMonitor roundTrips)
+internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv)
 {
     private const int MaxBytes = 1 << 20;
     private const int MaxLockWaits = 1000;
@@ -67,6 +67,8 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
             StoreId = storeId,
             MemberId = tikv.Node is null ? 0 : MetaClient.Get(system).Identity.Describe()?.MemberId ?? 0,
             Roles = { AkkaCluster.Get(system).SelfRoles.Order(StringComparer.Ordinal) },
+            MayRunPd = tikv.Membership.Join.MayRunPd,
+            PdAddress = tikv.Clients.Pd,
             Version = ProgramVersion.Current.Release,
             StartedMillis = _records.StartedMillis,
             Problems =
@@ -80,7 +82,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
             IsClosed = tikv.ClosedReason is not null,
             Resources = Resources(),
             LogLevel = NameOf(system.EventStream.LogLevel),
-            RoundTrips = { roundTrips.Read() },
+            RoundTrips = { tikv.Health.RoundTrips() },
             Samples = { _records.History.Read(request.HistorySeconds, request.StepSeconds) },
         };
         if (request.WithSlowRequests)

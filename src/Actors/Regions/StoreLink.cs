@@ -44,10 +44,12 @@ internal sealed class StoreLink(
     public sealed record WantsSafeTs;
 
     /// <summary>
-    /// Measures a round trip. The other store answers this store with an <see cref="ActorIdentity"/> whose id is
-    /// <c>SentAt.Ticks</c>.
+    /// Looks for the other store's actor, which answers this store with an <see cref="ActorIdentity"/>.
     /// </summary>
-    public sealed record Probe(TimeSpan SentAt);
+    public sealed record Probe
+    {
+        public const string Id = "probe";
+    }
 
     /// <summary>Tells the store that the link has room for the waiting writes of these regions.</summary>
     public sealed record Drained(IReadOnlyList<ulong> RegionIds);
@@ -74,8 +76,8 @@ internal sealed class StoreLink(
             case Carry carry:
                 flow.Send(new LinkMessage(carry.Message, EnvelopeOf(carry)));
                 break;
-            case Probe probe:
-                _remote?.Tell(new Identify(probe.SentAt.Ticks), Context.Parent);
+            case Probe:
+                _remote?.Tell(new Identify(Probe.Id), Context.Parent);
                 break;
             case Identified identified:
                 _remoteRef = identified.Store;
@@ -99,6 +101,7 @@ internal sealed class StoreLink(
                 // If one of the two stores has lost writes, it should learn that before it votes for a third one.
                 if (report().Seen is not null)
                     Send(new StoreRaftBatch());
+                Self.Tell(new Probe());
                 SendWaiting();
                 break;
             case AddressKnown:

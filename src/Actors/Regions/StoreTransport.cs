@@ -16,8 +16,8 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Actors.Regions;
 
 /// <summary>
-/// Connects a store with the other stores: keeps a <see cref="StoreLink"/> to each, measures the round trips, and
-/// checks the senders of incoming messages. Only members that say so may be used outside the host's actor.
+/// Connects a store with the other stores: keeps a <see cref="StoreLink"/> to each, and checks the senders of incoming
+/// messages. Only members that say so may be used outside the host's actor.
 /// </summary>
 internal sealed class StoreTransport(
     OwnerActorContext host,
@@ -25,6 +25,7 @@ internal sealed class StoreTransport(
     StoreContext store,
     StoreEngines engines,
     NodeHealth health,
+    LinkLimits limits,
     bool compresses
 )
 {
@@ -35,7 +36,8 @@ internal sealed class StoreTransport(
     private readonly ConcurrentDictionary<ulong, IActorRef> _links = new();
     private readonly ConcurrentDictionary<ulong, LinkFlowControl> _flows = store.Resources.Links;
     private readonly ConcurrentDictionary<string, ulong> _storesByAddress = new();
-    private readonly ChunkAssembler _chunks = new(LinkLimits.Default);
+    private readonly ChunkAssembler _chunks = new(limits);
+    private readonly AtomicCounter _queuedBytes = new();
     private readonly Dictionary<ulong, string> _addresses = [];
     private readonly Dictionary<ulong, ulong> _incarnations = [];
     private readonly StoreTopology _topology = store.Resources.Topology;
@@ -62,16 +64,12 @@ internal sealed class StoreTransport(
         switch (message)
         {
             case NextProbes:
-                var probe = new StoreLink.Probe(store.Now);
-                foreach (var (otherId, link) in _links)
-                {
-                    _topology.NoteProbe(otherId);
-                    link.Tell(probe);
-                }
-
+                SampleRoundTrips();
+                foreach (var link in _links.Values)
+                    link.Tell(new StoreLink.Probe());
                 return true;
-            case ActorIdentity { MessageId: long sentAt } response:
-                OnProbeResponse(TimeSpan.FromTicks(sentAt), response.Subject);
+            case ActorIdentity { MessageId: StoreLink.Probe.Id } response:
+                OnProbeResponse(response.Subject);
                 return true;
             case StoreMessage.LinkNeeded wanted:
                 LinkTo(wanted.StoreId);
@@ -283,7 +281,7 @@ internal sealed class StoreTransport(
             var header = HeaderTo(storeId);
             var report = () => detector.ReportFor(name);
             var incarnation = (ulong)Random.Shared.NextInt64();
-            var flow = new LinkFlowControl(LinkLimits.Default, incarnation, () =>
+            var flow = new LinkFlowControl(limits, _queuedBytes, incarnation, () =>
                 _links[storeId].Tell(StoreLink.Flush.Instance)
             );
             link = host.ActorOf(
@@ -301,14 +299,24 @@ internal sealed class StoreTransport(
             link.Tell(new StoreLink.AddressKnown(address));
     }
 
-    private void OnProbeResponse(TimeSpan sentAt, IActorRef? other)
+    private void SampleRoundTrips()
     {
-        var now = store.Now;
-        var address = other?.Path.Address.HostAndPort();
-        foreach (var (storeId, _) in _addresses.Where(known => known.Value == address && sentAt <= now))
+        var roundTrips = health.RoundTrips().ToDictionary(trip => trip.Address);
+        foreach (var (storeId, address) in _addresses)
         {
-            _topology.NoteRoundTrip(storeId, now - sentAt);
-            _links[storeId].Tell(new StoreLink.Identified(other));
+            if (roundTrips.TryGetValue(address, out var trip))
+                _topology.NoteRoundTrip(storeId, TimeSpan.FromMicroseconds(trip.Micros));
+            else
+                _topology.NoteSilence(storeId);
         }
+    }
+
+    private void OnProbeResponse(IActorRef? other)
+    {
+        if (other is null || !_storesByAddress.TryGetValue(other.Path.Address.HostAndPort(), out var storeId))
+            return;
+        _links[storeId].Tell(new StoreLink.Identified(other));
+        // This starts the heartbeats of stores without common regions, so that an empty node can judge its health.
+        _flows[storeId].SendHeartbeat();
     }
 }

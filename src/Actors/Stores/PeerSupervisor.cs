@@ -7,6 +7,7 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Links;
 using TiKvActors.Regions.Liveness;
 using TiKvActors.Regions.Monitoring;
 using TiKvActors.Regions.Peers;
@@ -64,7 +65,8 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
         Keys = new KeyKindClassifier(role.Ident.ApiVersion, node.Engines);
         var sendRate = new SnapshotRateLimiter(settings.Snapshot, node.RequestsPerCore);
         Workers = new StoreWorkers(host, settings, Store, Keys, Queues, node.Engines.Data, node.Snapshots, sendRate);
-        Transport = new StoreTransport(host, role, Store, node.Engines, node.Health, settings.CompressesLinks);
+        var links = LinkLimits.Default with { MemoryBytes = settings.Budget.LinkBytes };
+        Transport = new StoreTransport(host, role, Store, node.Engines, node.Health, links, settings.CompressesLinks);
         _peers = new StorePeers<IActorRef>(this, Store.Engine, Store.Ranges, settings.Store, Store.StoreId);
         _pulls = new SnapshotPulls<IActorRef, IActorRef>(
             settings.Snapshot.MaxReceiving,

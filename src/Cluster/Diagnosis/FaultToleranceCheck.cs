@@ -4,17 +4,19 @@ using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 namespace TiKvActors.Cluster.Diagnosis;
 
 /// <summary>
-/// Determines which further failures would leave PD and every region with a majority. Degraded nodes don't count,
-/// because all writes would wait for them.
+/// Determines which further failures would leave PD and every region with a majority. Nodes that are degraded,
+/// or whose disks hang, don't count, because all writes would wait for them.
 /// </summary>
 internal static class FaultToleranceCheck
 {
+    private const uint HangMillis = 2000;
+
     public static IEnumerable<Survival> Run(ClusterReport report, ClusterLayout layout, OutageImpact outage)
     {
         if (layout.VoterSets is null || report.PdError.Length > 0)
             yield break;
         var away = outage.Absent.Concat(outage.Silent).Select(n => n.Address).ToHashSet();
-        var degraded = report.Nodes.Where(n => n.Slowdown is { IsDegraded: true }).Select(n => n.Address).ToHashSet();
+        var degraded = report.Nodes.Where(IsTooSlow).Select(n => n.Address).ToHashSet();
         var stores = layout
             .Stores.Where(s => !outage.LostStores.Contains(s.Id))
             .ToDictionary(s => s.Id, s => s.Address);
@@ -60,4 +62,10 @@ internal static class FaultToleranceCheck
                 <= voters.Count / 2;
         }
     }
+
+    /// <summary>Hung disks degrade no node if most nodes have one.</summary>
+    private static bool IsTooSlow(NodeReport node) =>
+        node.Slowdown
+            is { IsDegraded: true }
+                or { Cause: HealthCause.DiskReads or HealthCause.DiskWrites, DelayMillis: >= HangMillis };
 }

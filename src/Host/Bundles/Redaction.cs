@@ -28,7 +28,7 @@ internal static partial class Redaction
         ["tikvactors.GetClusterIdentityResponse"] = ["leader_url"],
         ["tikvactors.ListSchedulersResponse"] = ["names"],
         ["tikvactors.MetaMembersResponse.Member"] = ["address"],
-        ["tikvactors.NodeReport"] = ["address", "error", "roles", "version", "log_level"],
+        ["tikvactors.NodeReport"] = ["address", "pd_address", "error", "roles", "version", "log_level"],
         ["tikvactors.NodeSetting"] = ["name", "origin"],
         ["tikvactors.NodeVersion"] = ["address", "release"],
         ["tikvactors.Operator"] = ["kind"],

@@ -7,6 +7,25 @@ namespace TiKvActors.Host.Terminal;
 /// <summary>Recognizes a node whose host the user names differently than the cluster does.</summary>
 internal static class HostNameMatcher
 {
+    /// <summary>Returns the one of these addresses that the user means.</summary>
+    /// <param name="what">What has these addresses, for the error.</param>
+    /// <exception cref="CommandException">None matches.</exception>
+    public static async Task<string> RequireAsync(
+        string given,
+        IEnumerable<string> addresses,
+        string what,
+        CancellationToken cancellation
+    )
+    {
+        var known = addresses.Distinct().ToList();
+        return known.Find(address => address == NetworkAddress.Normalize(given))
+            ?? await FindAsync(given, known, cancellation)
+            ?? throw new CommandException(
+                ExitCode.NotFound,
+                $"{given} is not a {what} of the cluster; the {what}s are {string.Join(", ", known)}"
+            );
+    }
+
     /// <summary>
     /// Finds the only address, <c>host:port</c>, that leads to the same machine and port as the given one.
     /// </summary>

@@ -139,6 +139,8 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
             return $"region {target.Id} is not ready: {reason}";
         if (view.CheckDiskSpace(info.Region, target.Region) is { Length: > 0 } full)
             return full;
+        if (view.CheckNewVoters(info.Region, target.Voters) is { Length: > 0 } degraded)
+            return degraded;
         if (new ReplicaChecker(view).Check(target) is { } repair)
             return $"region {target.Id} is not ready: {repair.Reason}";
         return "";

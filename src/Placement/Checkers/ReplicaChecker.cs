@@ -148,9 +148,8 @@ internal sealed class ReplicaChecker(ClusterView view)
             .ThenBy(info.IsPending)
             .Select(p => p.StoreId)
             .ToList();
-        Promote(learners.Where(view.IsUp));
-        while (chosen.Count < needed && BestStore(info, chosen, fit) is { } best)
-            chosen.Add(best);
+        Fill(id => !view.Stores.IsDegraded(id));
+        Fill(_ => true);
         // A learner on an unresponsive store is still better than nothing.
         Promote(learners);
         // A voter matters more than a learner that a rule wants. Another store gets a learner afterwards, if there is
@@ -177,6 +176,13 @@ internal sealed class ReplicaChecker(ClusterView view)
                 OriginalStores = voters,
                 WaitReason = waits,
             };
+
+        void Fill(Func<ulong, bool> accepts)
+        {
+            Promote(learners.Where(view.IsUp).Where(accepts));
+            while (chosen.Count < needed && BestStore(info, chosen, fit) is { } best && accepts(best))
+                chosen.Add(best);
+        }
 
         void Promote(IEnumerable<ulong> storeIds)
         {
@@ -248,10 +254,10 @@ internal sealed class ReplicaChecker(ClusterView view)
     }
 
     /// <summary>
-    /// Orders the stores for a new peer. One that balancing would soon move the peer away from, or that has little
-    /// space left, is a last resort.
+    /// Orders the stores for a new peer. A degraded one is the last resort. Among equally isolated ones, so is one
+    /// that balancing would soon move the peer away from, or that has little space left.
     /// </summary>
-    private (double, bool, bool, bool, double, ulong) BySuitability(
+    private (bool, double, bool, bool, bool, double, ulong) BySuitability(
         TrackedRegion info,
         RuleFit fit,
         List<ulong> others,
@@ -260,6 +266,7 @@ internal sealed class ReplicaChecker(ClusterView view)
     {
         var isPlanned = view.Operators.Find(info.Id)?.Goal.Stores.Contains(storeId) == true;
         return (
+            view.Stores.IsDegraded(storeId),
             -fit.Distance(storeId, others),
             !isPlanned,
             view.CheckAcceptsPeers(storeId).Length > 0,

@@ -192,6 +192,8 @@ internal sealed class ClusterView(
             return "no data spreads before there are enough stores to replicate it";
         if (stores.StatsOf(storeId) is { Damage.Length: > 0 })
             return "it has a damaged file";
+        if (stores.IsDegraded(storeId))
+            return "it is degraded";
         if (stores.PolicyOf(storeId).RegionWeight <= 0)
             return "its region weight is 0";
         if (IsFull(storeId) || IsShortOfSpace(storeId, 1 - config.LowSpaceRatio))
@@ -237,6 +239,15 @@ internal sealed class ClusterView(
     /// does.
     /// </summary>
     public string CheckDiskSpace(Region region, Region target) => CheckDiskSpace(region, target.StoreIds());
+
+    /// <summary>Names one of these stores that is degraded, and has no voter of the region; empty if none.</summary>
+    public string CheckNewVoters(Region region, IEnumerable<ulong> storeIds)
+    {
+        var degraded = storeIds.FirstOrDefault(id =>
+            stores.IsDegraded(id) && region.PeerOn(id) is null or { Role: PeerRole.Learner }
+        );
+        return degraded == 0 ? "" : $"store {degraded} is degraded";
+    }
 
     /// <summary>Returns the available fraction of the store's capacity; 1 if unknown.</summary>
     public double FreeRatio(ulong storeId) =>

@@ -285,6 +285,12 @@ internal sealed class OperatorController(
         // The disk may have filled up since the operator began.
         if (view.CheckDiskSpace(region, goal.Stores.Concat(goal.Learners)) is { Length: > 0 } full)
             return (OperatorStatus.Cancel, full);
+        // A new store gets its first peers before it has compared itself with others.
+        var isOptional =
+            goal.Limit is ScheduleLimitKind.Region or ScheduleLimitKind.Hot
+            || goal.Kind == ReplicaChecker.ImproveLocation;
+        if (isOptional && view.CheckNewVoters(region, goal.Stores) is { Length: > 0 } degraded)
+            return (OperatorStatus.Cancel, degraded);
         var silent = goal
             .Stores.Where(id => region.Peers.All(p => p.StoreId != id || p.Role == PeerRole.Learner))
             .Append(goal.Leader)

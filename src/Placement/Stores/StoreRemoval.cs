@@ -151,8 +151,7 @@ internal sealed class StoreRemoval(
         if (AreRegionsMissing)
             return "some regions have not reported since they were split, and may have a peer on this store";
         return MetaMemberOn(store) is { } member
-            ? $"its node is member {member} of the meta group: first use "
-                + $"tkv ctl member replace {member} NEW-ID HOST:PORT, or tkv ctl member remove {member}"
+            ? $"its node is member {member} of the meta group: use tkv ctl cluster remove {store.Address}"
             : "";
     }
 

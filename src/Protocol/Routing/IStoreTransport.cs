@@ -51,6 +51,9 @@ internal sealed class RequestSendState
 
     private int _state;
 
+    /// <summary>Set by the transport if the attempt ends while it is still connecting to the node.</summary>
+    public bool LacksConnection { get; set; }
+
     /// <summary>
     /// Called before the request is handed to the network, possibly more than once. Returns false if the caller has
     /// given up.

@@ -241,6 +241,11 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
                     call.MarkUndeterminedUnlessRead();
                 throw call.Cancelled();
 
+            case OperationCanceledException when delivery.LacksConnection && !delivery.MayHaveArrived():
+                text =
+                    $"store {peer.StoreId} at {address} accepted no connection within {timeout.TotalSeconds:0.###} s";
+                break;
+
             case OperationCanceledException when !delivery.MayHaveArrived():
                 // The request was still in this client's queue. That says nothing about the store; requests that were
                 // sent show whether it responds.
@@ -294,7 +299,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
         var text = $"region {region.Region.Id} on store {peer.StoreId}: {error.Message}";
         var reaction = RegionErrorPolicy.React(error, region, peer, Cache, keys);
         call.Failed(reaction.Problem, text, error);
-        call.ReplicaResponses.Record(region.Region, peer.StoreId, answered: true, error.Message);
+        call.ReplicaResponses.Record(region.Region, peer.StoreId, answered: true, error.Message, error.NotLeader);
         if (reaction.DropStore)
             _stores.Drop(peer.StoreId);
         if (reaction.Pause is not (null or BackoffKind.ServerIsBusy))

@@ -1,3 +1,4 @@
+using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Protocol.Routing;
@@ -12,12 +13,18 @@ internal sealed class ReplicaResponses
     private readonly Dictionary<ulong, (bool Answered, string What)> _responses = [];
     private Region? _region;
 
+    /// <summary>The store that the last response has named as the leader's; 0 if none.</summary>
+    private ulong _leaderStoreId;
+
     /// <param name="answered">False if the store could not be reached or did not respond.</param>
     /// <param name="what">The error that the store returned, or the reason why there is no response.</param>
-    public void Record(Region region, ulong storeId, bool answered, string what)
+    public void Record(Region region, ulong storeId, bool answered, string what, NotLeader? redirect = null)
     {
         lock (_gate)
         {
+            // A follower that falls silent may have been the one that named the leader.
+            if (answered || storeId != _leaderStoreId || _region?.Id != region.Id)
+                _leaderStoreId = redirect?.Leader?.StoreId ?? 0;
             if (_region?.Id != region.Id)
                 _responses.Clear();
             _region = region;
@@ -27,17 +34,27 @@ internal sealed class ReplicaResponses
 
     /// <summary>
     /// Records an attempt that ended early because the call's time was over. An earlier response of the same store is
-    /// kept, because this attempt says nothing about it.
+    /// kept, and so is an <see cref="UnreachableLeader"/>, because this attempt says nothing about them.
     /// </summary>
     public void RecordUnfinishedAttempt(Region region, ulong storeId, string what)
     {
         lock (_gate)
         {
-            if (_region?.Id == region.Id && _responses.ContainsKey(storeId))
+            if (_region?.Id == region.Id && (_responses.ContainsKey(storeId) || UnreachableLeader is not null))
                 return;
         }
 
         Record(region, storeId, answered: false, what);
+    }
+
+    /// <summary>What became of the attempt at a leader that only its followers reach; null if none.</summary>
+    public string? UnreachableLeader
+    {
+        get
+        {
+            lock (_gate)
+                return _responses.TryGetValue(_leaderStoreId, out var heard) && !heard.Answered ? heard.What : null;
+        }
     }
 
     /// <summary>True if all voters were asked and no majority of them answered.</summary>
@@ -74,8 +91,15 @@ internal sealed class ReplicaResponses
         }
     }
 
-    public override string ToString() =>
-        $"region {_region?.Id} has no {(LacksQuorum ? "quorum" : "leader that responds")} ({Describe()})";
+    public override string ToString()
+    {
+        lock (_gate)
+        {
+            // If no replica responds, the fault may be on the client's side.
+            var isQuorumLost = LacksQuorum && _responses.Values.Any(heard => heard.Answered);
+            return $"region {_region?.Id} has no {(isQuorumLost ? "quorum" : "leader that responds")} ({Describe()})";
+        }
+    }
 
     private List<ulong> Voters() =>
         [.. _region?.Peers.Where(p => p.Role != PeerRole.Learner).Select(p => p.StoreId) ?? []];

@@ -70,6 +70,18 @@ internal sealed class NodeHealth(HealthConfig config)
         }
     }
 
+    /// <summary>Returns the last round trip to each node whose heartbeats arrive, ordered by address.</summary>
+    public List<RoundTrip> RoundTrips()
+    {
+        lock (_gate)
+        {
+            return _others
+                .Select(o => new RoundTrip { Address = o.Key, Micros = (uint)o.Value.RoundTrip.TotalMicroseconds })
+                .OrderBy(trip => trip.Address, StringComparer.Ordinal)
+                .ToList();
+        }
+    }
+
     /// <summary>
     /// Ignores the delay of a link for a while, because this node's own data causes it. Moving the node's leaders would
     /// only move that load.
@@ -261,6 +273,8 @@ internal sealed class NodeHealth(HealthConfig config)
 
         public TimeSpan HeardAt { get; private set; }
 
+        public TimeSpan RoundTrip { get; private set; }
+
         public bool IsDegraded => _report is { Level: not HealthLevel.Healthy };
 
         public TimeSpan DelayOf(HealthCause cause) =>
@@ -270,6 +284,7 @@ internal sealed class NodeHealth(HealthConfig config)
         {
             _report = report ?? _report;
             HeardAt = now;
+            RoundTrip = roundTrip;
             _baseRoundTrip = Min(_baseRoundTrip, roundTrip);
             _linkDelay = Max(_linkDelay, roundTrip - _baseRoundTrip);
         }

@@ -42,7 +42,7 @@ internal sealed class ChunkAssembler(LinkLimits limits)
         var key = (storeId, chunk.MessageId);
         if (!_partial.TryGetValue(key, out var message))
         {
-            if (chunk.Offset > 0 || Bytes + chunk.Size > 2L * limits.DropBytes)
+            if (chunk.Offset > 0 || Bytes + chunk.Size > limits.MemoryBytes)
                 return null;
             message = new Partial((int)chunk.Size);
             _partial.Add(key, message);

@@ -1,8 +1,10 @@
 namespace TiKvActors.Regions.Links;
 
 /// <summary>Tells senders how much waits in a link, and whether they may add to it. Thread-safe.</summary>
-internal sealed class LinkBacklog(LinkLimits limits)
+/// <param name="queuedBytes">The bytes that wait in all links of the store.</param>
+internal sealed class LinkBacklog(LinkLimits limits, AtomicCounter queuedBytes)
 {
+    private readonly CounterContribution _queued = new(queuedBytes);
     private readonly Lock _gate = new();
     private readonly HashSet<ulong> _waiters = [];
     private long _bytes;
@@ -37,9 +39,20 @@ internal sealed class LinkBacklog(LinkLimits limits)
     /// <summary>Whether leaders may read old entries for the followers behind this link.</summary>
     public bool AdmitsCatchUp => Expected < Capacity && LeavesRoomForWrites(Expected);
 
+    /// <summary>True if the links have used up their memory, and this one has more than its guaranteed part.</summary>
+    public bool IsOutOfMemory => FreeBytes <= 0 && Bytes >= limits.MaxExcessBytes;
+
+    private long FreeBytes => limits.MemoryBytes - queuedBytes.Value;
+
+    /// <summary>
+    /// The backlog at which senders stop. It follows the free memory, so that slow links leave room for the others
+    /// (dynamic thresholds: Choudhury and Hahne, 1998).
+    /// </summary>
+    private long FullBytes => Math.Clamp(FreeBytes / 2, limits.MaxExcessBytes, limits.FullBytes);
+
     private long Expected => Bytes + Volatile.Read(ref _reserved);
 
-    private double Capacity => Math.Min(limits.FullBytes, 4 * limits.MaxWait.TotalSeconds * Volatile.Read(ref _rate));
+    private double Capacity => Math.Min(FullBytes, 4 * limits.MaxWait.TotalSeconds * Volatile.Read(ref _rate));
 
     /// <summary>Returns whether a write would cross the link soon, and well before its deadline.</summary>
     /// <param name="pendingBytes">The earlier writes of the same region, which it can't overtake.</param>
@@ -49,7 +62,7 @@ internal sealed class LinkBacklog(LinkLimits limits)
         var ahead = isSmall ? Volatile.Read(ref _smallBytes) : Expected;
         // The second half is kept for regions without pending writes, so that a busy region can't starve them.
         var maxWait = pendingBytes == 0 ? limits.MaxWait : limits.MaxWait / 2;
-        if (ahead >= limits.FullBytes || TimeFor(ahead) > maxWait)
+        if (ahead >= FullBytes || TimeFor(ahead) > maxWait)
             return false;
         if (!_isSaturated || ahead + bytes <= limits.SmallBytes)
             return true;
@@ -59,8 +72,7 @@ internal sealed class LinkBacklog(LinkLimits limits)
 
     /// <summary>Returns whether the response to a forwarded read may be added.</summary>
     public bool AdmitsResponse(long bytes) =>
-        Bytes < limits.FullBytes
-        && LeavesRoomForWrites(bytes <= limits.SmallBytes ? Volatile.Read(ref _smallBytes) : Bytes);
+        Bytes < FullBytes && LeavesRoomForWrites(bytes <= limits.SmallBytes ? Volatile.Read(ref _smallBytes) : Bytes);
 
     /// <summary>Records a region whose writes wait, because a fast link drains long before their next tick.</summary>
     public void AddWaiter(ulong regionId)
@@ -94,6 +106,7 @@ internal sealed class LinkBacklog(LinkLimits limits)
 
     internal void Update(LinkQueue queue, CongestionWindow window)
     {
+        _queued.Set(queue.Bytes);
         Volatile.Write(ref _bytes, queue.Bytes - queue.SnapshotBytes);
         Volatile.Write(ref _smallBytes, queue.SmallBytes);
         Volatile.Write(ref _rate, window.Rate);

@@ -8,9 +8,15 @@ namespace TiKvActors.Regions.Links;
 /// Decides what a store sends to one other store, and when: see docs/internals/links.md. Messages may be lost, and are
 /// never resent. Deterministic and thread-safe, except that only one thread may take and stamp batches.
 /// </summary>
+/// <param name="queuedBytes">The bytes that wait in all links of the store.</param>
 /// <param name="incarnation">A random number up to <see cref="long.MaxValue"/>, new for each link.</param>
 /// <param name="wake">Schedules calls of <see cref="TakeBatch"/> until it returns null. Called under a lock.</param>
-internal sealed class LinkFlowControl(LinkLimits limits, ulong incarnation, System.Action wake)
+internal sealed class LinkFlowControl(
+    LinkLimits limits,
+    AtomicCounter queuedBytes,
+    ulong incarnation,
+    System.Action wake
+)
 {
     /// <summary>The approximate size of an empty batch.</summary>
     private const int HeaderBytes = 128;
@@ -37,13 +43,15 @@ internal sealed class LinkFlowControl(LinkLimits limits, ulong incarnation, Syst
     private bool _isAcknowledgementDue;
     private bool _isAwake;
 
-    public LinkBacklog Backlog { get; } = new(limits);
+    public LinkBacklog Backlog { get; } = new(limits, queuedBytes);
 
     /// <summary>The number of messages that have found the queue full.</summary>
     public long DroppedMessages { get; private set; }
 
     /// <summary>The largest number of messages that have waited at one time.</summary>
     public int PeakMessages { get; private set; }
+
+    private bool HasRoom => _queue.Bytes < limits.DropBytes && !Backlog.IsOutOfMemory;
 
     private bool HasBatch =>
         _isBatchDue || _isAcknowledgementDue || _ready is not null || (_queue.Count > 0 && _window.Room > 0);
@@ -67,7 +75,7 @@ internal sealed class LinkFlowControl(LinkLimits limits, ulong incarnation, Syst
                 _ready.Msgs.Add(raft);
                 _readyBytes += bytes;
             }
-            else if (_queue.Count < MaxMessages && (_queue.Bytes < limits.DropBytes || bytes <= HeaderBytes))
+            else if (_queue.Count < MaxMessages && (HasRoom || bytes <= HeaderBytes))
             {
                 _queue.Add(message, bytes);
             }

@@ -7,6 +7,9 @@ internal sealed record LinkLimits(TimeSpan MaxWait, int MinWindow)
 {
     public static LinkLimits Default { get; } = new(TimeSpan.FromSeconds(1), 32 << 10);
 
+    /// <summary>The memory for the queues of all links of a store. Incomplete incoming messages get as much.</summary>
+    public long MemoryBytes { get; init; } = 6144L * MinWindow;
+
     public int InitialWindow => 4 * MinWindow;
 
     /// <summary>The most bytes in flight beyond the bandwidth-delay product, since a link may narrow.</summary>

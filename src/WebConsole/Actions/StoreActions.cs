@@ -81,7 +81,7 @@ internal static class StoreActions
             new ConsoleAction(
                 $"Remove store {id}",
                 [
-                    $"PD moves the {Format.Count(store.Regions, "replica")} of this store to other stores.",
+                    $"PD moves the {Format.Count(store.Regions, "replica")} on {store.Store.Address} to other stores.",
                     "You can cancel until the last one has left, which may take only seconds. "
                         + "After that, the store can never return.",
                 ],
@@ -151,8 +151,7 @@ internal static class StoreActions
         {
             yield return Format.Sentence(
                 $"its node is member {member.Id} of the meta group, in which PD persists. "
-                    + $"The removal won't finish until you use tkv ctl member replace {member.Id} NEW-ID HOST:PORT, "
-                    + $"or tkv ctl member remove {member.Id}"
+                    + $"The removal won't finish until you use tkv ctl cluster remove {node}"
             );
         }
     }

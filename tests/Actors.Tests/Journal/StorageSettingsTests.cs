@@ -73,6 +73,33 @@ public sealed class StorageSettingsTests
         Assert.InRange(tables, 1, Math.Max(nodes * 40, FileDescriptors.ForSstFiles(process.Descriptors)));
     }
 
+    [Theory]
+    [InlineData(1024)]
+    [InlineData(2048)]
+    [InlineData(4096)]
+    [InlineData(65_536)]
+    public void All_shares_of_the_heap_together_leave_a_margin(long containerMiB)
+    {
+        var process = new ProcessLimits(containerMiB * MiB * 9 / 10, containerMiB * MiB * 3 / 4, Descriptors: 1024);
+        var budget = ResourceBudget.Of(process, share: 1);
+        long[] shares =
+        [
+            2 * budget.ReceivingBytes,
+            budget.RequestBytes,
+            budget.ResponseBytes,
+            budget.ComputedRowBytes,
+            budget.FeedBytes,
+            budget.CachedLogBytes,
+            3 * budget.BacklogBytes,
+            2 * budget.LinkBytes,
+            budget.LockBytes,
+            budget.SessionBytes,
+            budget.BackupBytes,
+        ];
+        var limit = containerMiB < 4096 ? process.HeapBytes * 5 / 6 : budget.HeapBytes * 91 / 100;
+        Assert.InRange(shares.Sum(), 1, limit);
+    }
+
     [Fact]
     public void Settings_win_over_the_budget()
     {

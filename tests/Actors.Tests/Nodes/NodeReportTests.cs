@@ -112,6 +112,9 @@ public sealed class NodeReportTests(ThreeNodes shared)
     {
         var log = _cluster.Node(2).System.Log;
         log.Warning($"{_prefix}: Tried to associate with unreachable remote address");
+        var heartbeatSender = Type.GetType("Akka.Cluster.ClusterHeartbeatSender, Akka.Cluster", throwOnError: true);
+        foreach (var source in new[] { heartbeatSender, typeof(Akka.Remote.PhiAccrualFailureDetector) })
+            _cluster.Node(2).System.EventStream.Publish(new Warning("akka", source, $"{_prefix}: late heartbeat"));
         log.Warning(_prefix + ": region {RegionId} has\ntwo lines", 77ul);
         var (_, warning) = Assert.Single(await EventsAsync(e => e.Text.StartsWith(_prefix, StringComparison.Ordinal)));
         Assert.Equal(

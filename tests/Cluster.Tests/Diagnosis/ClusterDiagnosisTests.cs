@@ -60,7 +60,23 @@ public class ClusterDiagnosisTests
             IsDegraded = isDegraded,
         };
         Assert.Equal(expected, Single(Severity.Warning, "disks").Problem);
-        Assert.Equal(isDegraded ? "PD and 30 regions" : "", _report.Survival[0].Stops);
+    }
+
+    [Theory]
+    [InlineData(true, 600, "PD and 30 regions")]
+    [InlineData(false, 600, "")]
+    [InlineData(false, 30_000, "PD and 30 regions")]
+    public void Nodes_that_are_degraded_or_hang_do_not_count_for_a_majority(bool isDegraded, uint millis, string stops)
+    {
+        foreach (var node in _report.Nodes.Take(2))
+            node.Slowdown = new Slowdown
+            {
+                Cause = HealthCause.DiskReads,
+                DelayMillis = millis,
+                IsDegraded = isDegraded,
+            };
+        Diagnose();
+        Assert.Equal(stops, _report.Survival[0].Stops);
     }
 
     [Fact]

@@ -37,7 +37,7 @@ public class UnsafeCommandTests
         );
         var refused = await RecoverAsync("y", OnTerminal, exitCode: 1);
         Assert.Contains("lost the majority of the replicas", refused);
-        Assert.Contains($"Store {lost} can never return. Type yes to continue: ", refused);
+        Assert.Matches($@"Store {lost} \(127.0.0.1:\d+\) can never return. Type yes to continue: ", refused);
         Assert.Contains("not confirmed: this step was not begun", refused);
         Assert.Equal(StoreCondition.Disconnected, await ConditionAsync());
 

@@ -280,7 +280,18 @@ public class ServerTests(ITestOutputHelper print)
                 && regions.All(r => r.Region.Peers.Count(p => p.Role == PeerRole.Voter) == 3),
             "every region has three voters"
         );
-        await cluster.RunAsync("ctl", "config", "set", "max-replicas", "3", "--wait", "--timeout", "60");
+        (exitCode, _, error) = await cluster.TryAsync(
+            "ctl",
+            "config",
+            "set",
+            "max-replicas",
+            "3",
+            "--wait",
+            "--timeout",
+            "60"
+        );
+        Assert.Equal(0, exitCode);
+        Assert.Contains("warning: PD has 1 member, and needs 3", error, StringComparison.Ordinal);
         Assert.DoesNotContain(
             "region",
             (await cluster.TryAsync("ctl", "store", "list")).Error,

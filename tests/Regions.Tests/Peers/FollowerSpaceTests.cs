@@ -127,7 +127,7 @@ public sealed class FollowerSpaceTests
     {
         PutMany(1);
         var limits = LinkLimits.Default with { MinWindow = 8 };
-        var link = new LinkFlowControl(limits, incarnation: 1, wake: () => { });
+        var link = new LinkFlowControl(limits, new AtomicCounter(), incarnation: 1, wake: () => { });
         _leader.Resources.Links[_full.StoreId] = link;
         for (var i = 0; i < 100; i++)
             Put("k");

@@ -68,7 +68,7 @@ public sealed class WriteThrottleTests
 
         foreach (var follower in _cluster.Replicas.Where(r => r != _leader))
         {
-            var link = new LinkFlowControl(LinkLimits.Default, incarnation: 1, wake: () => { });
+            var link = new LinkFlowControl(LinkLimits.Default, new AtomicCounter(), incarnation: 1, wake: () => { });
             link.Backlog.Reserve(LinkLimits.Default.FullBytes);
             _leader.Resources.Links[follower.StoreId] = link;
         }

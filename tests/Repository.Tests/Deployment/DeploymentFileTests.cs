@@ -1,5 +1,8 @@
 using System.Text.Json.Nodes;
 using System.Xml.Linq;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.Extensions.Logging;
 
 namespace TiKvActors.Repository.Tests.Deployment;
 
@@ -68,6 +71,63 @@ public sealed class DeploymentFileTests
             Assert.NotEqual(0, result.ExitCode);
             Assert.Contains(error, result.Error);
         }
+    }
+
+    [ProgramFact("helm")]
+    public async Task Chart_refuses_to_leave_out_pods_with_volumes_unless_they_were_removed()
+    {
+        await using var api = await StartKubernetesApiAsync(
+            "data-tkv-2",
+            "data-tkv-3",
+            "data-tkv-4",
+            "data-tkv-test-9",
+            "data-other-9",
+            "9"
+        );
+        Assert.Contains("add --set 'removedPods={3,4}'", await ErrorAsync("replicas=3"));
+        Assert.Contains("add --set 'removedPods={3,4}'", await ErrorAsync("replicas=3,removedPods={4}"));
+        Assert.Contains("includes pod 3, which is in removedPods", await ErrorAsync("replicas=5,removedPods={3,4}"));
+        foreach (var values in new[] { "replicas=3,removedPods={3,4}", "replicas=5,removedPods=null", "replicas=0" })
+            Assert.Null(await ErrorAsync(values));
+
+        async Task<string?> ErrorAsync(string values)
+        {
+            var (exitCode, _, error) = await Programs.TryAsync(
+                "helm",
+                "template",
+                "tkv",
+                HelmRelease.Chart,
+                "--dry-run=server",
+                "--namespace=shop",
+                $"--kube-apiserver={api.Urls.Single()}",
+                $"--set=tls.secretName=s,{values}"
+            );
+            return exitCode == 0 ? null : error;
+        }
+    }
+
+    /// <summary>Serves as much of Kubernetes' API as helm needs to list the volume claims.</summary>
+    private static async Task<WebApplication> StartKubernetesApiAsync(params string[] claims)
+    {
+        var builder = WebApplication.CreateSlimBuilder();
+        builder.WebHost.UseUrls("http://127.0.0.1:0");
+        builder.Logging.ClearProviders();
+        var api = builder.Build();
+        var resource = new
+        {
+            name = "persistentvolumeclaims",
+            kind = "PersistentVolumeClaim",
+            namespaced = true,
+        };
+        api.MapGet("/api/v1", () => new { groupVersion = "v1", resources = new[] { resource } });
+        api.MapGet("/api/v1/namespaces/shop/persistentvolumeclaims", () => new
+            {
+                apiVersion = "v1",
+                kind = "PersistentVolumeClaimList",
+                items = claims.Select(name => new { metadata = new { name } }),
+            });
+        await api.StartAsync();
+        return api;
     }
 
     [ProgramFact("helm")]

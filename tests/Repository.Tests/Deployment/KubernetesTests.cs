@@ -29,14 +29,14 @@ public sealed class KubernetesTests(ITestOutputHelper print)
             "a replica moves to a new zone"
         );
 
-        foreach (var store in await StoresAsync(release, 3, 4))
-            await release.ExecAsync(0, $"tkv ctl store remove {store.Text("id")}");
+        foreach (var pod in new[] { 3, 4 })
+            await release.ExecAsync(0, $"tkv ctl cluster remove {release.HostOf(pod)}:2551");
         await Eventually.TrueAsync(
             async () => (await StoresAsync(release, 3, 4)).All(store => store.Text("state") == "tombstone"),
             "the stores are empty"
         );
         Assert.Equal((0, 0), (await release[3].Process.ExitAsync(), await release[4].Process.ExitAsync()));
-        await release.UpgradeAsync("replicas=3");
+        await release.UpgradeAsync("replicas=3", "removedPods={3,4}");
 
         Assert.Equal(first, (release[0], release[1], release[2]));
         await AllAreSafeToStopAsync(release);

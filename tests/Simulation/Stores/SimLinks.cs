@@ -19,13 +19,18 @@ internal sealed class SimLinks
     public SimLinks(SimStore store)
     {
         _store = store;
-        var limits = new LinkLimits(store.Cluster.Timeout, LinkLimits.Default.MinWindow / Scale);
+        var limits = new LinkLimits(store.Cluster.Timeout, LinkLimits.Default.MinWindow / Scale)
+        {
+            // The smallest budget of a real node.
+            MemoryBytes = (48 << 20) / Scale,
+        };
         _chunks = new ChunkAssembler(limits);
+        var queuedBytes = new Regions.AtomicCounter();
         var mailbox = store.NewMailbox();
         foreach (var to in store.Cluster.Stores.Where(other => other != store).Select(other => other.Id))
         {
             var incarnation = (ulong)store.World.Random.NextInt64();
-            _flows[to] = new LinkFlowControl(limits, incarnation, () => mailbox.Post(() => Flush(to)));
+            _flows[to] = new LinkFlowControl(limits, queuedBytes, incarnation, () => mailbox.Post(() => Flush(to)));
             store.Context.Resources.Links[to] = _flows[to];
         }
     }

@@ -4,6 +4,7 @@
 {{- if lt (int .Values.pdNodes) (int (min .Values.replicas 3)) }}
 {{- fail "pdNodes must be at least 3, or equal to replicas: with fewer, the cluster would depend on one pod's volume" }}
 {{- end }}
+{{- include "tikvactors.checkRemovedPods" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

@@ -1,4 +1,5 @@
 using TiKvActors.Client.Cluster;
+using TiKvActors.Client.Transport;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Routing;
 
@@ -22,6 +23,19 @@ internal sealed class MonitoringApi(ClusterConnection cluster)
             new ClusterReportRequest { Nodes = parts },
             cancellationToken
         );
+
+    /// <summary>Connects to a gRPC port as this client would.</summary>
+    /// <returns>Null if the port responds; otherwise why it doesn't.</returns>
+    public async Task<string?> DialAsync(string address, CancellationToken cancellationToken = default)
+    {
+        var options = cluster.Environment.Options;
+        using var connector = new GrpcConnector(options);
+        using var connection = new GrpcConnection(connector, address);
+        return await connection
+            .PingAsync(options.SlowAttemptTimeout)
+            .WaitAsync(cancellationToken)
+            .ConfigureAwait(false);
+    }
 
     /// <summary>Returns the load or size of key ranges over time.</summary>
     public Task<HeatMap> GetHeatMapAsync(HeatMapRequest request, CancellationToken cancellationToken = default) =>

@@ -120,11 +120,15 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
         return problem switch
         {
             FailureKind.Tls => new ConnectionFailedException(message),
+            FailureKind.NoLeader when replicas.UnreachableLeader is { } failure => new DeadlineExceededException(
+                $"{operation} did not finish within {limit} ({tries}): the region's leader does not respond ({failure}). "
+                    + "Is that store running, and can this machine reach its address?"
+            ),
             // A missing quorum takes precedence over the last failure: it often causes others, such as an unavailable
             // PD.
             _ when problem == FailureKind.NoLeader || replicas.LacksQuorum => new DeadlineExceededException(
                 $"{operation} did not finish within {limit} ({tries}): {replicas}. "
-                    + "A region needs a majority of its voters: are enough stores running?"
+                    + "A region needs a majority of its voters: are enough stores running, and can this machine reach them?"
             ),
             FailureKind.ServerIsBusy => new ServerIsBusyException(
                 $"{message}: send fewer requests at a time, or increase the timeout"

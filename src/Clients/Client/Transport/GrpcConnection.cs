@@ -61,14 +61,15 @@ internal sealed class GrpcConnection : IDisposable
         }
         catch (Exception e) when (e is RpcException or ObjectDisposedException)
         {
+            delivery.LacksConnection = _stream is null;
             if (attempt.IsCancellationRequested || e is RpcException { StatusCode: StatusCode.DeadlineExceeded })
                 throw new OperationCanceledException(e.Message, e, attempt.Token);
             throw Unreachable(e);
         }
     }
 
-    /// <returns>True if the server has responded, with whatever status.</returns>
-    public async Task<bool> PingAsync(TimeSpan timeout)
+    /// <returns>Null if the server has responded, with whatever status; otherwise why it hasn't.</returns>
+    public async Task<string?> PingAsync(TimeSpan timeout)
     {
         try
         {
@@ -79,15 +80,15 @@ internal sealed class GrpcConnection : IDisposable
                 []
             );
             await call.ResponseAsync.ConfigureAwait(false);
-            return true;
+            return null;
         }
-        catch (RpcException e)
+        catch (RpcException e) when (IsResponse(e))
         {
-            return IsResponse(e);
+            return null;
         }
-        catch (ObjectDisposedException)
+        catch (Exception e) when (e is RpcException or ObjectDisposedException)
         {
-            return false;
+            return Unreachable(e).Reason;
         }
     }
 

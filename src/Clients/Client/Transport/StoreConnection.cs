@@ -393,7 +393,7 @@ internal sealed class StoreConnection : IAsyncDisposable
 
     private async Task ProbeAsync(GrpcConnection connection)
     {
-        if (await connection.PingAsync(_options.SilenceTimeout).ConfigureAwait(false))
+        if (await connection.PingAsync(_options.SilenceTimeout).ConfigureAwait(false) is null)
             _silence.RecordActivity();
     }
 }

@@ -45,6 +45,7 @@ internal sealed class StreamedRequest(
 
     public void GiveUp(CancellationToken token)
     {
+        delivery.LacksConnection = !connection.IsStreaming;
         Cancel(token);
         connection.Forget(this);
     }

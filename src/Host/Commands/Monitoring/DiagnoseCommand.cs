@@ -22,6 +22,7 @@ internal static class DiagnoseCommand
         var command = new Command(
             "diagnose",
             "Check the cluster, and say what to do about each problem\n\n"
+                + "It also checks that this machine reaches the addresses that the nodes advertise to clients.\n"
                 + "The exit status is 1 if there is a warning or worse.\n\n"
                 + "Example: tkv ctl diagnose --bundle report.zip"
         )
@@ -41,6 +42,7 @@ internal static class DiagnoseCommand
                 var output = common.Output(parsed);
                 var parts = file is null ? new NodeReportRequest { WithSettings = true } : SupportBundle.Parts;
                 var report = await tikv.Admin.Monitoring.GetReportAsync(parts, cancellation);
+                await ClientPortCheck.AddFindingAsync(report, tikv.Admin, cancellation);
                 if (output.Json)
                     output.JsonLine(json => FindingPrinter.Write(json, report));
                 else

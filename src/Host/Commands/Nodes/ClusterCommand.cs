@@ -22,6 +22,7 @@ internal static class ClusterCommand
             SafeToStop(common),
             Leave(common),
             Down(common),
+            Remove(common),
             HoldVersion(common),
             ReleaseVersion(common),
         };
@@ -130,10 +131,50 @@ internal static class ClusterCommand
         Change(
             common,
             "down",
-            "Remove a node that no longer responds\n\nIf it is still running, it restarts and joins again.",
+            "Mark a node that no longer responds as down\n\nIt keeps its data. If it is still running, it restarts and joins again.",
             "is marked as down",
             (client, node, cancellation) => client.Nodes.DownAsync(node, cancellation)
         );
+
+    private static Command Remove(CommonOptions common)
+    {
+        var node = Node();
+        var force = StoreCommand.Force();
+        var command = new Command(
+            "remove",
+            "Remove a node permanently, dead or alive, with its store and its PD membership\n\n"
+                + "Its data moves to other stores. If PD needs its member, another node takes that over.\n"
+                + "The command can be interrupted and repeated. The exit status is 3 if there is no such node.\n\n"
+                + "Example: tkv ctl cluster remove 10.0.0.3:2551"
+        )
+        {
+            node,
+            force,
+        };
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            var stores = await admin.Stores.ListStatusAsync(cancellation);
+            var members = await admin.Members.ListAsync(cancellation);
+            var known = stores.Select(s => s.Store.Address).Concat(members.Select(m => m.Address));
+            var address = await HostNameMatcher.RequireAsync(
+                parsed.GetRequiredValue(node),
+                known,
+                "node",
+                cancellation
+            );
+            var store = stores
+                .Where(s => s.Store.Address == address && s.Condition != StoreCondition.Tombstone)
+                .MinBy(s => s.Store.PhysicallyDestroyed);
+            var group = new PdMemberChanges(admin, output, common.Timeout(parsed), cancellation);
+            var removeMember = await group.PlanRemovalAsync(address);
+            if (store is not null)
+                await StoreCommand.RemoveAsync(admin, store, parsed.GetValue(force), output, cancellation);
+            if (removeMember is not null)
+                await removeMember();
+            if (store is null)
+                output.Message($"{address} is removed; stop its process if it still runs");
+        });
+    }
 
     private static Command Change(
         CommonOptions common,
@@ -204,13 +245,8 @@ internal static class ClusterCommand
     /// <summary>Returns the address under which the cluster knows a node.</summary>
     public static async Task<string> FindAsync(AdminApi client, string given, CancellationToken cancellation)
     {
-        var members = (await client.Nodes.ListAsync(cancellation)).Members.Select(m => m.Address).ToList();
-        return members.Find(m => m == NetworkAddress.Normalize(given))
-            ?? await HostNameMatcher.FindAsync(given, members, cancellation)
-            ?? throw new CommandException(
-                ExitCode.NotFound,
-                $"{given} is not a member of the cluster; the members are {string.Join(", ", members)}"
-            );
+        var state = await client.Nodes.ListAsync(cancellation);
+        return await HostNameMatcher.RequireAsync(given, state.Members.Select(m => m.Address), "member", cancellation);
     }
 
     private static void Print(ClusterStateResponse state, Output output)

@@ -17,11 +17,7 @@ internal static class CompactCommand
 
     public static Command Create(CommonOptions common)
     {
-        var ids = new Argument<ulong[]>("STORE_ID")
-        {
-            Description = "Ids of the stores, as 'tkv ctl store list' shows them (default: all stores)",
-            Arity = ArgumentArity.ZeroOrMore,
-        };
+        var stores = NodeReference.Arguments("The stores (default: all)", ArgumentArity.ZeroOrMore);
         var command = new Command(
             "compact",
             "Reclaim the disk space of deleted, overwritten and expired data\n\n"
@@ -33,12 +29,12 @@ internal static class CompactCommand
                 + "Example: tkv ctl compact 4"
         )
         {
-            ids,
+            stores,
         };
         return common.WithExitCode(command, async (tikv, parsed, output, cancellation) =>
         {
             var exitCode = ExitCode.Done;
-            foreach (var id in await ChooseAsync(tikv.Admin, parsed.GetValue(ids) ?? [], cancellation))
+            foreach (var id in await ChooseAsync(tikv.Admin, parsed.GetValue(stores) ?? [], cancellation))
             {
                 try
                 {
@@ -58,10 +54,11 @@ internal static class CompactCommand
 
     private static async Task<IEnumerable<ulong>> ChooseAsync(
         AdminApi admin,
-        ulong[] ids,
+        NodeReference[] given,
         CancellationToken cancellation
     )
     {
+        var ids = await Task.WhenAll(given.Select(store => store.FindStoreIdAsync(admin, cancellation)));
         var stores = (await admin.Stores.ListStatusAsync(cancellation))
             .Where(s => s.Condition != StoreCondition.Tombstone && !s.Store.PhysicallyDestroyed)
             .Select(s => s.Store.Id)

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using TiKvActors.Client;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Terminal;
@@ -13,8 +12,6 @@ namespace TiKvActors.Host.Commands.Nodes;
 /// </summary>
 internal static class MemberCommand
 {
-    private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(250);
-
     private static readonly Option<bool> _noWait = new("--no-wait")
     {
         Description = "Return as soon as the change is recorded; the group completes it in the background",
@@ -64,27 +61,14 @@ internal static class MemberCommand
             address,
             _noWait,
         };
-        command.SetAction(
-            (parsed, cancellation) =>
-            {
-                var member = parsed.GetRequiredValue(id);
-                var at = parsed.GetRequiredValue(address);
-                return ChangeAsync(
-                    common,
-                    parsed,
-                    client => client.Members.AddAsync(member, at, cancellation),
-                    list => IsVoter(list, member),
-                    member,
-                    cancellation
-                );
-            }
+        return WithChange(common, command, (group, _, parsed, _) =>
+            group.AddAsync(parsed.GetRequiredValue(id), parsed.GetRequiredValue(address))
         );
-        return command;
     }
 
     private static Command Remove(CommonOptions common)
     {
-        var id = Id("ID");
+        var member = NodeReference.Argument("MEMBER", "The member");
         var command = new Command(
             "remove",
             "Remove a member\n\n"
@@ -93,29 +77,17 @@ internal static class MemberCommand
                 + "Example: tkv ctl member remove 3"
         )
         {
-            id,
+            member,
             _noWait,
         };
-        command.SetAction(
-            (parsed, cancellation) =>
-            {
-                var member = parsed.GetRequiredValue(id);
-                return ChangeAsync(
-                    common,
-                    parsed,
-                    client => client.Members.RemoveAsync(member, cancellation),
-                    list => IsGone(list, member),
-                    member,
-                    cancellation
-                );
-            }
+        return WithChange(common, command, async (group, admin, parsed, cancellation) =>
+            await group.RemoveAsync(await parsed.GetRequiredValue(member).FindMemberIdAsync(admin, cancellation))
         );
-        return command;
     }
 
     private static Command Replace(CommonOptions common)
     {
-        var old = Id("OLD");
+        var old = NodeReference.Argument("OLD", "The member to replace");
         var id = Id("NEW");
         var address = Address();
         var command = new Command(
@@ -130,103 +102,39 @@ internal static class MemberCommand
             address,
             _noWait,
         };
-        command.SetAction(
-            (parsed, cancellation) =>
-            {
-                var from = parsed.GetRequiredValue(old);
-                var to = parsed.GetRequiredValue(id);
-                var at = parsed.GetRequiredValue(address);
-                return ChangeAsync(
-                    common,
-                    parsed,
-                    client => client.Members.ReplaceAsync(from, to, at, cancellation),
-                    list => IsVoter(list, to) && IsGone(list, from),
-                    to,
-                    cancellation
-                );
-            }
-        );
-        return command;
+        return WithChange(common, command, async (group, admin, parsed, cancellation) =>
+        {
+            var oldId = await parsed.GetRequiredValue(old).FindMemberIdAsync(admin, cancellation);
+            return await group.ReplaceAsync(oldId, parsed.GetRequiredValue(id), parsed.GetRequiredValue(address));
+        });
     }
 
-    private static Argument<ulong> Id(string name) => new(name) { Description = "Id of a member, at least 1" };
+    private static Argument<ulong> Id(string name) =>
+        new(name) { Description = "Unused id for the new member, at least 1" };
 
     private static Argument<string> Address() =>
         new("HOST:PORT") { Description = "Address of the member's node for the actor protocol (default port: 2551)" };
 
-    /// <param name="subject">The member whose progress is reported.</param>
-    private static async Task<int> ChangeAsync(
+    private static Command WithChange(
         CommonOptions common,
-        ParseResult parsed,
-        Func<AdminApi, Task<IReadOnlyList<Member>>> change,
-        Func<IReadOnlyList<Member>, bool> isDone,
-        ulong subject,
-        CancellationToken cancellation
-    )
-    {
-        var output = common.Output(parsed);
-        await using var tikv = common.ForNodes(parsed);
-        try
+        Command command,
+        Func<PdMemberChanges, AdminApi, ParseResult, CancellationToken, Task<IReadOnlyList<Member>>> change
+    ) => common.WithNodes(command, async (admin, parsed, output, cancellation) =>
         {
-            var members = await change(tikv.Admin);
-            var start = TimeProvider.System.GetTimestamp();
-            var told = "";
-            var problem = "";
-            while (!parsed.GetValue(_noWait) && !isDone(members))
+            var group = new PdMemberChanges(admin, output, common.Timeout(parsed), cancellation)
             {
-                var progress = problem.Length > 0 ? problem : Progress(members, subject);
-                if (progress != told)
-                    output.Message(progress);
-                told = progress;
-                if (TimeProvider.System.GetElapsedTime(start) > common.Timeout(parsed))
-                {
-                    throw new CommandException(
-                        ExitCode.Failed,
-                        $"the change is recorded, but not complete; the group continues it in the background: {told}"
-                    );
-                }
-
-                await Task.Delay(_pollInterval, cancellation);
-                try
-                {
-                    members = await tikv.Admin.Members.ListAsync(cancellation);
-                    problem = "";
-                }
-                catch (TikvException e)
-                {
-                    problem = $"the members cannot be listed: {e.Message}";
-                }
+                Waits = !parsed.GetValue(_noWait),
+            };
+            try
+            {
+                Print(output, await change(group, admin, parsed, cancellation), all: false);
+                return ExitCode.Done;
             }
-
-            Print(output, members, all: false);
-            return ExitCode.Done;
-        }
-        catch (NoSuchMemberException e)
-        {
-            throw new CommandException(ExitCode.NotFound, e.Message);
-        }
-    }
-
-    private static bool IsVoter(IReadOnlyList<Member> members, ulong id) =>
-        members.Any(m => m.Id == id && m is { Role: Role.Voter });
-
-    private static bool IsGone(IReadOnlyList<Member> members, ulong id) =>
-        members.Any(m => m.Id == id && m is { Role: Role.Removed });
-
-    private static string Progress(IReadOnlyList<Member> members, ulong subject) =>
-        members.FirstOrDefault(m => m.Id == subject) switch
-        {
-            { Known: false } m =>
-                $"member {m.Id} waits until the node at {m.Address} takes it, which needs the role pd",
-            { Role: Role.Waiting } m => $"member {m.Id} is about to become a learner",
-            { Role: Role.Learner, Removed: false, Responds: false } m =>
-                $"member {m.Id} is a learner and does not respond",
-            { Role: Role.Learner, Removed: false } m => $"member {m.Id} is a learner and is catching up",
-            { Removed: true } m => $"member {m.Id} is about to be removed",
-            { Role: Role.Voter } m => $"member {m.Id} is a voter; the member that it replaces is about to be removed",
-            { } m => $"member {m.Id} is about to become a voter",
-            null => "the group does not list the member yet",
-        };
+            catch (NoSuchMemberException e)
+            {
+                throw new CommandException(ExitCode.NotFound, e.Message);
+            }
+        });
 
     private static void Print(Output output, IReadOnlyList<Member> members, bool all)
     {

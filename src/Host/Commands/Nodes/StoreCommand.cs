@@ -63,7 +63,7 @@ internal static class StoreCommand
         };
         return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
         {
-            var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
+            var store = await parsed.GetRequiredValue(id).FindStoreAsync(admin, cancellation);
             var policy = await PolicyAsync(admin, store.Store.Id, cancellation);
             if (output.Json)
                 Json(output, store, policy);
@@ -75,17 +75,13 @@ internal static class StoreCommand
     private static Command Remove(CommonOptions common)
     {
         var id = Id();
-        var force = new Option<bool>("--force")
-        {
-            Description =
-                "Declare the store permanently destroyed, so that a new store can use its address immediately; "
-                + "refused while the store is alive",
-        };
+        var force = Force();
         var command = new Command(
             "remove",
             "Move all data off a store, dead or alive, and remove it from the cluster\n\n"
                 + "The exit status is 3 if it does not exist.\n\n"
-                + "'show' reports the progress. The store's data directory cannot be used again.\n\n"
+                + "'show' reports the progress. The store's data directory cannot be used again.\n"
+                + "To remove a PD node, use 'tkv ctl cluster remove'.\n\n"
                 + "Example: tkv ctl store remove 4"
         )
         {
@@ -94,13 +90,31 @@ internal static class StoreCommand
         };
         return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
         {
-            var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
-            await admin.Stores.RemoveAsync(store.Store.Id, parsed.GetValue(force), cancellation);
-            output.Message(
-                $"store {store.Store.Id} is being removed; "
-                    + $"'tkv ctl store show {store.Store.Id}' shows the progress"
-            );
+            var store = await parsed.GetRequiredValue(id).FindStoreAsync(admin, cancellation);
+            await RemoveAsync(admin, store, parsed.GetValue(force), output, cancellation);
         });
+    }
+
+    public static Option<bool> Force() =>
+        new("--force")
+        {
+            Description =
+                "Declare the store permanently destroyed, so that a new store can use its address immediately; "
+                + "refused while the store is alive",
+        };
+
+    public static async Task RemoveAsync(
+        AdminApi admin,
+        StoreStatus store,
+        bool isDestroyed,
+        Output output,
+        CancellationToken cancellation
+    )
+    {
+        await admin.Stores.RemoveAsync(store.Store.Id, isDestroyed, cancellation);
+        output.Message(
+            $"{NodeReference.Describe(store)} is being removed; 'tkv ctl store show {store.Store.Id}' shows the progress"
+        );
     }
 
     private static Command CancelRemove(CommonOptions common)
@@ -118,7 +132,7 @@ internal static class StoreCommand
         };
         return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
         {
-            var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
+            var store = await parsed.GetRequiredValue(id).FindStoreAsync(admin, cancellation);
             await admin.Stores.CancelRemovalAsync(store.Store.Id, cancellation);
         });
     }
@@ -205,17 +219,13 @@ internal static class StoreCommand
             command.Add(argument);
         return common.WithAdmin(command, async (admin, parsed, _, cancellation) =>
         {
-            var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
+            var store = await parsed.GetRequiredValue(id).FindStoreAsync(admin, cancellation);
             foreach (var (name, value) in settings(parsed))
                 await admin.Scheduling.ChangeSettingAsync(name, value, store.Store.Id, cancellation);
         });
     }
 
-    private static Argument<ulong> Id() => new("ID") { Description = "Id of the store, as 'list' shows it" };
-
-    private static async Task<StoreStatus> FindAsync(AdminApi admin, ulong storeId, CancellationToken cancellation) =>
-        await admin.Stores.GetStatusAsync(storeId, cancellation)
-        ?? throw new CommandException(ExitCode.NotFound, $"no such store: {storeId}");
+    private static Argument<NodeReference> Id() => NodeReference.Argument("STORE", "The store");
 
     /// <summary>The values that <c>weight</c> and <c>limit</c> set.</summary>
     private sealed record Policy(double LeaderWeight, double RegionWeight, double Limit);

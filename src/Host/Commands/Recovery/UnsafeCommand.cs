@@ -28,11 +28,7 @@ internal static class UnsafeCommand
 
     private static Command Recover(CommonOptions common, KeyNotation keys)
     {
-        var ids = new Argument<ulong[]>("STORE_ID")
-        {
-            Description = "Ids of the stores that are permanently destroyed, as 'tkv ctl store list' shows them",
-            Arity = ArgumentArity.OneOrMore,
-        };
+        var stores = NodeReference.Arguments("The stores that are permanently destroyed", ArgumentArity.OneOrMore);
         var command = new Command(
             "recover",
             "Recover regions that lost the majority of their replicas with destroyed stores\n\n"
@@ -43,7 +39,7 @@ internal static class UnsafeCommand
                 + "Example: tkv ctl unsafe recover 4 5"
         )
         {
-            ids,
+            stores,
             _yes,
         };
         return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
@@ -51,7 +47,7 @@ internal static class UnsafeCommand
             var recovery = new Recovery(
                 admin,
                 output,
-                parsed.GetRequiredValue(ids),
+                await NodeReference.FindStoresAsync(parsed.GetRequiredValue(stores), admin, cancellation),
                 common.Timeout(parsed),
                 cancellation
             );
@@ -86,16 +82,17 @@ internal static class UnsafeCommand
     private sealed class Recovery(
         AdminApi admin,
         Output output,
-        ulong[] storeIds,
+        Protocol.StoreStatus[] destroyed,
         TimeSpan timeout,
         CancellationToken cancellation
     )
     {
+        private readonly ulong[] _storeIds = [.. destroyed.Select(status => status.Store.Id)];
         private readonly SortedDictionary<ulong, RegionInfo> _recovered = [];
 
         public async Task RunAsync(Func<string, Task> confirm, RegionPrinter.KeyFormat format)
         {
-            var stores = $"{Plurals.Plural(storeIds.Length, "store")} {string.Join(", ", storeIds)}";
+            var stores = string.Join(" and ", destroyed.Select(NodeReference.Describe));
             var found = await UntilAsync(isConfirmed: false, fills: false, now => now.WaitsForStores.Count == 0);
             Show(found, format);
             if (found.Regions.Count + found.LostRanges.Count == 0)
@@ -144,7 +141,7 @@ internal static class UnsafeCommand
             var progress = new StallDetector(timeout, TimeProvider.System);
             while (true)
             {
-                var now = await admin.Regions.RecoverAsync(storeIds, isConfirmed, fills, cancellation);
+                var now = await admin.Regions.RecoverAsync(_storeIds, isConfirmed, fills, cancellation);
                 foreach (var region in isConfirmed ? now.Regions : [])
                     _recovered.TryAdd(region.Region.Id, region);
                 if (isDone(now))

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Commands.Common;
+using TiKvActors.Host.Commands.Nodes;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 
@@ -24,7 +25,9 @@ internal static class ConfigCommand
         var wait = new Option<bool>("--wait") { Description = "Then wait until every region has all its replicas" };
         var set = new Command(
             "set",
-            "Change a setting immediately; PD remembers it\n\nExample: tkv ctl config set region-schedule-limit 8\n"
+            "Change a setting immediately; PD remembers it\n\n"
+                + "max-replicas also adds PD members, up to 7, so that PD survives as many failures as the regions.\n\n"
+                + "Example: tkv ctl config set region-schedule-limit 8\n"
                 + "Example: tkv ctl config set max-replicas 5 --wait"
         )
         {
@@ -39,6 +42,8 @@ internal static class ConfigCommand
                 parsed.GetValue(value) ?? "",
                 cancellationToken: cancellation
             );
+            if (parsed.GetRequiredValue(name) == "max-replicas")
+                await new PdMemberChanges(admin, output, common.Timeout(parsed), cancellation).GrowAsync();
             if (parsed.GetValue(wait))
                 await WaitForReplicasAsync(admin, output, common.Timeout(parsed), cancellation);
         });

@@ -31,11 +31,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
 
     private Command List()
     {
-        var store = new Option<ulong>("--store")
-        {
-            Description = "Only regions with a peer on this store",
-            HelpName = "ID",
-        };
+        var store = NodeReference.StoreOption("Only regions with a peer on this store");
         var problem = new Option<string>("--problem")
         {
             Description = "Only regions with this problem, as 'check' shows it, for example missing-peer",
@@ -66,7 +62,9 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             var (regions, hasMore) = await admin.Regions.ListAsync(
                 new RegionFilter
                 {
-                    StoreId = parsed.GetValue(store),
+                    StoreId = parsed.GetValue(store) is { } given
+                        ? await given.FindStoreIdAsync(admin, cancellation)
+                        : 0,
                     Problem = EnumNames.Parse<RegionProblem>(parsed.GetValue(problem)),
                     Order = EnumNames.Parse<RegionOrder>($"by-{parsed.GetValue(sort)}"),
                     Limit = parsed.GetValue(limit),
@@ -260,6 +258,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             "Merge a region into an adjacent one\n\nPD merges small regions automatically.\n\n"
                 + "Example: tkv ctl region merge 4 8",
             [Id(), new("INTO") { Description = "Id of the adjacent region that takes over the keys" }],
+            stores: [],
             (scheduling, ids, cancellation) => scheduling.MergeRegionAsync(ids[0], ids[1], cancellation)
         );
 
@@ -267,7 +266,8 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         StartOperator(
             "transfer-leader",
             "Transfer a region's leadership to another store\n\nExample: tkv ctl region transfer-leader 4 2",
-            [Id(), new("STORE") { Description = "Id of the new leader's store, which must have a replica" }],
+            [Id()],
+            [NodeReference.Argument("STORE", "The new leader's store, which must have a replica")],
             (scheduling, ids, cancellation) => scheduling.TransferLeaderAsync(ids[0], ids[1], cancellation)
         );
 
@@ -275,10 +275,10 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         StartOperator(
             "transfer-peer",
             "Move a replica of a region from one store to another\n\nExample: tkv ctl region transfer-peer 4 5 6",
+            [Id()],
             [
-                Id(),
-                new("FROM") { Description = "Id of the store that has the replica" },
-                new("TO") { Description = "Id of the store that gets it" },
+                NodeReference.Argument("FROM", "The store that has the replica"),
+                NodeReference.Argument("TO", "The store that gets it"),
             ],
             (scheduling, ids, cancellation) => scheduling.MovePeerAsync(ids[0], ids[1], ids[2], cancellation)
         );
@@ -289,22 +289,29 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             "Move the replicas and the leader of a region to stores with few regions\n\n"
                 + "Example: tkv ctl region scatter 4",
             [Id()],
+            stores: [],
             (scheduling, ids, cancellation) => scheduling.ScatterRegionAsync(ids[0], cancellation)
         );
 
     /// <summary>Creates a command that starts an operator, and doesn't wait for it.</summary>
+    /// <param name="start">Gets the ids of the regions, and then those of the stores.</param>
     private Command StartOperator(
         string name,
         string description,
-        List<Argument<ulong>> ids,
+        List<Argument<ulong>> regions,
+        List<Argument<NodeReference>> stores,
         Func<SchedulingApi, ulong[], CancellationToken, Task<Operator>> start
     )
     {
         var command = new Command(name, description);
-        ids.ForEach(command.Add);
+        regions.ForEach(command.Add);
+        stores.ForEach(command.Add);
         return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
         {
-            var started = await start(admin.Scheduling, [.. ids.Select(parsed.GetRequiredValue)], cancellation);
+            var ids = regions.ConvertAll(parsed.GetRequiredValue);
+            foreach (var store in stores)
+                ids.Add(await parsed.GetRequiredValue(store).FindStoreIdAsync(admin, cancellation));
+            var started = await start(admin.Scheduling, [.. ids], cancellation);
             OperatorCommand.PrintStarted(output, started);
         });
     }

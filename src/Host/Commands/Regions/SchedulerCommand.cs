@@ -80,11 +80,7 @@ internal static class SchedulerCommand
     )
     {
         var name = new Argument<string>("NAME") { Description = "Name of the scheduler, as 'list' shows it" };
-        var store = new Option<ulong>("--store")
-        {
-            Description = "Store of evict-leader or grant-leader",
-            HelpName = "ID",
-        };
+        var store = NodeReference.StoreOption("Store of evict-leader or grant-leader");
         var start = new Option<string?>("--start")
         {
             Description = "First key of scatter-range; without it, the first of all keys",
@@ -114,7 +110,7 @@ internal static class SchedulerCommand
             var scheduler = new Scheduler
             {
                 Name = parsed.GetRequiredValue(name),
-                StoreId = parsed.GetValue(store),
+                StoreId = parsed.GetValue(store) is { } given ? await given.FindStoreIdAsync(admin, cancellation) : 0,
                 StartKey = KeyOf(start),
                 EndKey = KeyOf(end),
             };

@@ -70,11 +70,7 @@ internal static class VerifyCommands
     public static Command ReplaceReplica(CommonOptions common)
     {
         var id = RegionCommand.Id();
-        var stores = new Argument<ulong[]>("STORE")
-        {
-            Description = "Ids of the stores whose replicas are deleted",
-            Arity = ArgumentArity.OneOrMore,
-        };
+        var stores = NodeReference.Arguments("The stores whose replicas are deleted", ArgumentArity.OneOrMore);
         var command = new Command(
             "replace-replica",
             "Replace replicas of a region by copies of one that stays\n\n"
@@ -91,8 +87,12 @@ internal static class VerifyCommands
         {
             var regionId = parsed.GetRequiredValue(id);
             await RegionCommand.FindAsync(admin, regionId, cancellation);
-            await admin.Regions.ReplaceReplicasAsync(regionId, parsed.GetRequiredValue(stores), cancellation);
-            output.Message($"PD replaces the replicas; 'tkv ctl region why {regionId}' shows the progress");
+            var found = await NodeReference.FindStoresAsync(parsed.GetRequiredValue(stores), admin, cancellation);
+            await admin.Regions.ReplaceReplicasAsync(regionId, [.. found.Select(s => s.Store.Id)], cancellation);
+            output.Message(
+                $"PD replaces the replicas on {string.Join(" and ", found.Select(NodeReference.Describe))}; "
+                    + $"'tkv ctl region why {regionId}' shows the progress"
+            );
         });
     }
 
