@@ -185,7 +185,7 @@ public sealed class DeploymentFileTests
             .Descendants("Version")
             .Single()
             .Value;
-        Assert.Equal("test", jobs.Text("publish/needs"));
+        Assert.Equal(["test", "upgrade"], jobs.Items("publish/needs").Select(job => $"{job}"));
 
         Assert.Equal(1, await CheckAsync($"v{version}-rc1"));
         Assert.Equal(0, await CheckAsync($"v{version}"));
