@@ -201,17 +201,18 @@ internal sealed class PdState
         On<CheckRegionsRequest, CheckRegionsResponse>(inspector.Check);
         On<ExplainRegionRequest, ExplainRegionResponse>(explainer.Explain);
 
-        var keyspaces = new KeyspaceManager(_cluster, _keyspaces);
+        _access = new AccessTable(_cluster, _keyspaces, Regions, config.SplitsKeyspaces);
+        On<GetAccessRequest, GetAccessResponse>(_access.Get, Needs.Serving);
+        On<RestoreAccessRequest, GetAccessResponse>(_access.Restore, Needs.ClusterId);
+        On<ChangeAccessRequest, ChangeAccessResponse>(_access.Update);
+
+        var lostKeyspaces = new LostKeyspaceGuard(_ids, Regions, _access, config.SplitsKeyspaces);
+        var keyspaces = new KeyspaceManager(_cluster, _keyspaces, lostKeyspaces);
         On<LoadKeyspaceRequest, LoadKeyspaceResponse>(keyspaces.LoadByName);
         On<LoadKeyspaceByIDRequest, LoadKeyspaceResponse>(keyspaces.LoadById);
         On<GetAllKeyspacesRequest, GetAllKeyspacesResponse>(keyspaces.GetAll);
         On<CreateKeyspaceRequest, CreateKeyspaceResponse>(keyspaces.Create);
         On<UpdateKeyspaceStateRequest, UpdateKeyspaceStateResponse>(keyspaces.UpdateState);
-
-        _access = new AccessTable(_cluster, _keyspaces, Regions, config.SplitsKeyspaces);
-        On<GetAccessRequest, GetAccessResponse>(_access.Get, Needs.Serving);
-        On<RestoreAccessRequest, GetAccessResponse>(_access.Restore, Needs.ClusterId);
-        On<ChangeAccessRequest, ChangeAccessResponse>(_access.Update);
 
         _gc = new GcPlanner(config.Gc, _cluster, _incarnations, _safePoints);
         var safePoints = new SafePointService(_safePoints, _keyspaces, _incarnations, _gc);

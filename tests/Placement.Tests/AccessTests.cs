@@ -29,6 +29,7 @@ public sealed class AccessTests
     [InlineData("a/b", Privilege.Admin, "", "slashes")]
     [InlineData("ada", Privilege.Admin, "DEFAULT", "take no keyspace")]
     [InlineData("ada", Privilege.Write, "", "needs a keyspace")]
+    [InlineData("ada", Privilege.Read, ".none", "need the grant admin")]
     [InlineData("ada", Privilege.Read, "absent", "no keyspace named absent")]
     [InlineData("ada", Privilege.Unknown, "", "the grants are")]
     internal void Invalid_grant_is_refused(string user, Privilege privilege, string keyspace, string reason) =>

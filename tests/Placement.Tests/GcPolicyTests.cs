@@ -127,6 +127,60 @@ public sealed class GcPolicyTests
         Assert.Equal(barrier, Run());
     }
 
+    [Theory]
+    [InlineData("UpdateGCSafePoint")]
+    [InlineData("AdvanceTxnSafePoint")]
+    [InlineData("UpdateServiceGCSafePoint")]
+    public void Client_with_its_own_GC_keeps_its_versions_until_a_day_after_its_last_run(string method)
+    {
+        Issue();
+        var ofPd = Run();
+        // PD is ahead, so this request moves nothing.
+        KeepThreeHours();
+        Assert.Equal(("client-gc", ofPd), State().GcBarriers.Select(b => (b.BarrierId, b.BarrierTs)).Single());
+        _wall += 240 * Minute;
+        Issue();
+        Assert.Equal(0ul, Begin());
+
+        KeepThreeHours();
+        // Versions stay until PD has resolved the locks in keyspaces.
+        Assert.Equal(ofPd, State().GcSafePoint);
+        Assert.Equal(At(_wall - 180 * Minute), Run());
+
+        _wall += 24 * 60 * Minute;
+        Assert.Equal(0ul, Begin());
+        _wall++;
+        Assert.Equal(At(_wall - 10 * Minute), Run());
+
+        void KeepThreeHours()
+        {
+            var target = At(_wall - 180 * Minute);
+            IPdRequest request = method switch
+            {
+                "UpdateGCSafePoint" => new UpdateGCSafePointRequest { SafePoint = target },
+                "AdvanceTxnSafePoint" => new AdvanceTxnSafePointRequest { Target = target },
+                _ => new UpdateServiceGCSafePointRequest
+                {
+                    ServiceId = ByteString.CopyFromUtf8("gc_worker"),
+                    SafePoint = target,
+                    TTL = long.MaxValue,
+                },
+            };
+            request.Header = new RequestHeader { ClusterId = Cluster };
+            Persist(_pd.Process(request, Now, _wall)!.Value.Events);
+        }
+    }
+
+    [Fact]
+    public void Barrier_of_a_client_ends_when_TiDB_takes_over()
+    {
+        Ask<UpdateGCSafePointResponse>(new UpdateGCSafePointRequest { SafePoint = At(Start) });
+        _pd.NoteTidb(new TidbGcConstraints(MovesSafePoints: true));
+        Ask<UpdateGCSafePointResponse>(new UpdateGCSafePointRequest { SafePoint = At(_wall) });
+        Assert.Equal(At(_wall), Run());
+        Assert.Empty(State().GcBarriers);
+    }
+
     [Fact]
     public void Safe_point_follows_the_clock_at_a_fixed_distance()
     {
@@ -221,6 +275,8 @@ public sealed class GcPolicyTests
     }
 
     private static ulong At(long milliseconds) => (ulong)TimestampLayout.Compose(milliseconds, 0);
+
+    private GCState State() => Ask<GetGCStateResponse>(new GetGCStateRequest()).GcState;
 
     private TimeSpan Now => TimeSpan.FromMilliseconds(_wall - Start);
 

@@ -64,6 +64,14 @@ public sealed class KeyspacesTests
     private CreateKeyspaceResponse Create(string name) =>
         Ask<CreateKeyspaceResponse>(new CreateKeyspaceRequest { Name = name });
 
+    private CreateKeyspaceResponse Create(string name, uint id) =>
+        Ask<CreateKeyspaceResponse>(
+            new CreateKeyspaceRequest
+            {
+                WithId = new KeyspaceMeta { Name = name, Id = id },
+            }
+        );
+
     private LoadKeyspaceResponse Load(string name) =>
         Ask<LoadKeyspaceResponse>(new LoadKeyspaceRequest { Name = name });
 
@@ -100,6 +108,49 @@ public sealed class KeyspacesTests
 
         Assert.Equal(65_534u, Create("last").Keyspace.Id);
         Assert.Contains("all 65535 keyspace ids are in use", Create("more").Header.Error.Message);
+    }
+
+    [Fact]
+    public void Id_that_may_have_data_after_a_reset_must_be_named()
+    {
+        Persist([new PdStateReset()]);
+        Assert.Equal(ErrorType.NotBootstrapped, Create("blog").Header.Error.Type);
+        string[] bounds =
+        [
+            "",
+            "r000000",
+            "r000001",
+            "r000002",
+            "r000003",
+            "x000000",
+            "x000001",
+            "x000002",
+            "x000003",
+            "",
+        ];
+        for (var i = 1u; i < bounds.Length; i++)
+            Report(10 * i, bounds[i - 1], bounds[i]);
+
+        Assert.Contains("ids up to 2 may have data", Create("blog").Header.Error.Message);
+        var merge = new AddOperatorRequest { RegionId = 40, MergeIntoRegionId = 50 };
+        Assert.Contains("different keyspaces", Ask<AddOperatorResponse>(merge).Header.Error.Message);
+        Create("blog", id: 2);
+        Create("new");
+        Assert.Contains("belongs to keyspace blog", Create("shop", id: 2).Header.Error.Message);
+        Assert.Contains("must be below", Create("shop", id: uint.MaxValue).Header.Error.Message);
+        Create("shop", id: 1);
+
+        Assert.Equal(["0 DEFAULT Enabled", "1 shop Enabled", "2 blog Enabled", "3 new Enabled"], List());
+    }
+
+    [Fact]
+    public void Name_with_a_grant_gets_only_its_former_id_after_a_reset()
+    {
+        var grant = new Grant { Keyspace = "blog", KeyspaceId = 2 };
+        Persist([new PdStateReset(), new AccessPolicy { Grants = { grant } }]);
+        Assert.Contains("had id 2", Create("blog").Header.Error.Message);
+        Assert.Contains("had id 2", Create("blog", id: 1).Header.Error.Message);
+        Assert.Equal(2u, Create("blog", id: 2).Keyspace.Id);
     }
 
     [Fact]
@@ -280,7 +331,9 @@ public sealed class KeyspacesTests
     }
 
     private static ByteString Bound(string text) =>
-        RegionKeys.FromTxnKey(ByteString.CopyFrom([(byte)text[0], .. Convert.FromHexString(text[1..])]));
+        text.Length == 0
+            ? ByteString.Empty
+            : RegionKeys.FromTxnKey(ByteString.CopyFrom([(byte)text[0], .. Convert.FromHexString(text[1..])]));
 
     [Fact]
     public void Keyspaces_get_unique_ids_and_names()

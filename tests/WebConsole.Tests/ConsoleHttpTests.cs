@@ -207,6 +207,15 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
         Assert.Contains("no raw keys that match.", await _http.GetStringAsync("/data?prefix=only-none"));
     }
 
+    [Fact]
+    public async Task Keys_without_a_keyspace_are_linked_and_shown()
+    {
+        await cluster.RunAsync(0, "txn", "put", "myjfs/a", "its-value", "--keyspace=.none");
+        Assert.Contains("Show the keys without a keyspace", await _http.GetStringAsync("/data?prefix=myjfs"));
+        Assert.Contains("its-value", await _http.GetStringAsync("/data?keyspace=.none&kind=raw"));
+        Assert.Contains("its-value", await _http.GetStringAsync("/key?keyspace=.none&key=myjfs/a"));
+    }
+
     private static async Task<string> StateAsync(TikvClient client) =>
         string.Join(
             '\n',

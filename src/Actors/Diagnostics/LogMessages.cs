@@ -249,6 +249,10 @@ internal static class LogMessages
     public static void SpaceNotReturned(this ILoggingAdapter log, string directory, string reason) =>
         log.Warning("TKA159 Cannot reclaim the disk space of deleted data in {Directory}: {Reason}", directory, reason);
 
+    /// <remarks>See docs/coding/clients.md#clients-without-a-keyspace.</remarks>
+    public static void HashedKeysDetected(this ILoggingAdapter log, string warning) =>
+        log.Warning("TKA196 Some writes will fail in this API mode: {Warning}", warning);
+
     public static void SstDamaged(this ILoggingAdapter log, string directory, string damage) =>
         log.Error(
             "TKA150 An SST file in {Directory} is damaged. The node no longer compacts its data, and must be replaced "

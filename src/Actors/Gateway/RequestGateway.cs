@@ -378,6 +378,13 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
             return;
         }
 
+        if (message is PrewriteRequest prewrite && store.Keys.ApiVersion == APIVersion.V2)
+        {
+            var isDetected = node.HashedKeys.Observe(prewrite);
+            if (isDetected)
+                DynamicLevelLog.Of(Context).HashedKeysDetected(HashedKeyDetector.Warning);
+        }
+
         request.Timeline = timeline;
         if (store.Keys.ApiVersion != APIVersion.V1 || _firstWrites.Admit(message, request, scope, store))
             Submit(request);

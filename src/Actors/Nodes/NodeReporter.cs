@@ -9,6 +9,7 @@ using TiKvActors.Actors.Network;
 using TiKvActors.Cluster.History;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
+using TiKvActors.Regions.Transactions;
 using TiKvActors.Storage.Resources;
 using AkkaCluster = Akka.Cluster.Cluster;
 
@@ -111,6 +112,8 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
             yield return $"{ErrorTexts.NotClusterMember}: {blocker}";
         foreach (var warning in tikv.Membership.JoinWarnings)
             yield return warning;
+        if (tikv.Node is { HashedKeys.HasDetected: true })
+            yield return HashedKeyDetector.Warning;
         if (tikv.Disk.Full is { } full)
             yield return $"the store refuses new data, because {full}. Free some space, or add a store";
         if (tikv.Engines?.Data.Damage is { } damage)

@@ -6,6 +6,7 @@ using TiKvActors.Regions.Health;
 using TiKvActors.Regions.Monitoring;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Regions.Stores;
+using TiKvActors.Regions.Transactions;
 using TiKvActors.Storage.Resources;
 using TiKvActors.Storage.Stores;
 
@@ -32,6 +33,8 @@ internal sealed class NodeState(
     public DiskSpaceState Disk => disk;
 
     public KnownSafePoints SafePoints { get; } = new();
+
+    public HashedKeyDetector HashedKeys { get; } = new();
 
     public PdTime PdTime { get; } = new(clock);
 

@@ -87,7 +87,8 @@ public sealed class BackupApi
     /// </param>
     /// <returns>The timestamp with which another flashback undoes this one.</returns>
     /// <exception cref="InvalidRequestException">
-    /// The range is empty or inverted, or the timestamp is in the future.
+    /// The range is empty or inverted, or the timestamp is in the future. Or the keyspace is DEFAULT, and only clients
+    /// without a keyspace have keys in the range.
     /// </exception>
     /// <exception cref="SnapshotTooOldException">The versions of that time are gone. Nothing has changed.</exception>
     public Task<ulong> FlashbackAsync(
@@ -100,16 +101,7 @@ public sealed class BackupApi
         RowRange.Check(start, end);
         return BulkClient.RunAsync(
             _client,
-            cluster =>
-            {
-                var range = RowRange.Of(
-                    cluster.Connection.TxnKeys,
-                    cluster.Connection.Environment.Options.Keyspace,
-                    start,
-                    end
-                );
-                return new FlashbackJob(cluster, range, timestamp).RunAsync(cancellationToken);
-            },
+            cluster => new FlashbackJob(cluster, start, end, timestamp).RunAsync(cancellationToken),
             cancellationToken
         );
     }

@@ -83,6 +83,7 @@ public sealed record BackupOptions : TransferOptions
 
     /// <summary>
     /// The name of the only keyspace to back up. By default, all of them; or DEFAULT if there is a range.
+    /// <c>.none</c> selects the transactional keys outside all keyspaces.
     /// </summary>
     public string? Keyspace { get; init; }
 
@@ -113,7 +114,7 @@ public sealed record RestoreOptions : TransferOptions
     /// <summary>Chooses who reads the data files. A comparison always reads them in the calling process.</summary>
     public TransferRoute Route { get; init; }
 
-    /// <summary>The name of the only keyspace to take from the backup.</summary>
+    /// <summary>The name of the only keyspace to take from the backup, or <c>.none</c>.</summary>
     public string? Keyspace { get; init; }
 
     /// <summary>The name that the keyspace has in the cluster. Only one keyspace may be selected.</summary>

@@ -101,7 +101,7 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
         return new Watcher(
             Cluster,
             Transactions,
-            () => WatchedKeys.Of(options.Raw ? Cluster.Keys : Cluster.TxnKeys, range),
+            () => options.Raw ? WatchedKeys.Of(Cluster.Keys, range) : WatchedKeys.OfTransactions(Cluster, range),
             options
         ).RunAsync(cancellationToken);
     }

@@ -22,6 +22,7 @@ internal static class ClusterDiagnosis
             .. SlowNodeChecks.Run(answered),
             .. ResourceChecks.Run(inspected),
             .. KeyspaceChecks.Run(report),
+            KeyspaceChecks.ClientBarrier(report),
             // An outage has its own finding.
             inspected.Count == report.Nodes.Count
                 ? KeyspaceChecks.GarbageCollection(report)

@@ -18,6 +18,16 @@ internal static class KeyspaceChecks
             $"delete keys, or raise the limit with tkv ctl keyspace limit {limit.Keyspace} --size SIZE"
         );
 
+    public static Finding? ClientBarrier(ClusterReport report) =>
+        report.ClientGcBarrier is { } barrier
+            ? Note(
+                CheckNames.Pd,
+                $"a client runs garbage collection itself, so the barrier {barrier.BarrierId} keeps old versions "
+                    + "in all keyspaces for as long as that client wants them",
+                "see it with tkv ctl gc. It expires a day after the client's last run"
+            )
+            : null;
+
     public static Finding? GarbageCollection(ClusterReport report) =>
         report.GcProblem.Length == 0
             ? null

@@ -2,6 +2,7 @@ using TiKvActors.Placement.Identity;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using Change = TiKvActors.Protocol.ChangeAccessRequest.ChangeOneofCase;
 using Privilege = TiKvActors.Protocol.Grant.Types.Privilege;
@@ -147,6 +148,8 @@ internal sealed class AccessTable(
 
     private string? SetLimit(AccessPolicy policy, KeyspaceLimit change)
     {
+        if (change.Keyspace == KeyspaceKeys.NoKeyspace)
+            return "transactions without a keyspace cannot be limited";
         if (keyspaces.Find(change.Keyspace) is not { } keyspace)
             return $"there is no keyspace named {change.Keyspace}";
         if (change.MaxBytes is > 0 and < MinSizeLimit)
@@ -178,6 +181,8 @@ internal sealed class AccessTable(
                 $"a user's name has 1 to {MaxNameLength} characters, without slashes, control characters, "
                     + "or spaces at its ends",
             (Privilege.Read or Privilege.Write, "") => $"the grant {Describe(grant)} needs a keyspace",
+            (Privilege.Read or Privilege.Write, KeyspaceKeys.NoKeyspace) when cluster.ApiVersion == APIVersion.V2 =>
+                "transactions without a keyspace need the grant admin",
             (Privilege.Read or Privilege.Write, var name) => keyspace is null
                 ? $"there is no keyspace named {name}"
                 : null,

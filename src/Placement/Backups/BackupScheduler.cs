@@ -63,7 +63,7 @@ internal sealed class BackupScheduler(
             call.FailInvalid(reason);
         else if (
             spec.Keyspace.Length > 0
-            && (cluster.ApiVersion != APIVersion.V2 || keyspaces.Find(spec.Keyspace) is null)
+            && (cluster.ApiVersion != APIVersion.V2 || !keyspaces.CanBackUp(spec.Keyspace))
         )
             call.FailNoKeyspace(spec.Keyspace);
         else if (_schedules.TryGetValue(spec.Name, out var existing) && existing.Spec.Equals(spec))

@@ -65,7 +65,7 @@ internal sealed class LogBackupTable(ClusterInfo cluster, KeyspaceTable keyspace
             call.FailInvalid("this cluster has only raw keys, which have no history for a log");
         else if (
             spec.Keyspace.Length > 0
-            && (cluster.ApiVersion != APIVersion.V2 || keyspaces.Find(spec.Keyspace) is null)
+            && (cluster.ApiVersion != APIVersion.V2 || !keyspaces.CanBackUp(spec.Keyspace))
         )
             call.FailNoKeyspace(spec.Keyspace);
         else if (_logBackups.TryGetValue(spec.Name, out var existing) && !existing.Spec.Equals(spec))

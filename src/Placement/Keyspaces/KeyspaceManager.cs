@@ -10,7 +10,7 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Keyspaces;
 
 /// <summary>Finds and creates keyspaces, and changes their states (docs/internals/architecture.md).</summary>
-internal sealed class KeyspaceManager(ClusterInfo cluster, KeyspaceTable keyspaces)
+internal sealed class KeyspaceManager(ClusterInfo cluster, KeyspaceTable keyspaces, LostKeyspaceGuard guard)
 {
     public void LoadByName(LoadKeyspaceRequest request, PdCall<LoadKeyspaceResponse> call)
     {
@@ -36,25 +36,47 @@ internal sealed class KeyspaceManager(ClusterInfo cluster, KeyspaceTable keyspac
 
     public void Create(CreateKeyspaceRequest request, PdCall<CreateKeyspaceResponse> call)
     {
+        var name = request.WithId?.Name ?? request.Name;
+        var id = request.WithId?.Id ?? keyspaces.NextId;
         if (cluster.ApiVersion != APIVersion.V2)
         {
             var mode = cluster.ApiVersion.ToString().ToLowerInvariant();
             call.FailInvalid($"keyspaces need API mode v2, but the cluster has API mode {mode}");
         }
-        else if (KeyspaceTable.ValidateName(request.Name) is { } reason)
+        else if (KeyspaceTable.ValidateName(name) is { } reason)
         {
             call.FailInvalid(reason);
         }
-        else if (keyspaces.Find(request.Name) is { } existing)
+        else if (keyspaces.Find(name) is { } existing)
         {
             call.Fail(ErrorType.DuplicatedEntry, $"keyspace {existing.Name} already exists, with id {existing.Id}");
         }
-        else if (keyspaces.New(request.Name, call.Wall / 1000) is not { } created)
+        else if (keyspaces.Find(id) is { } owner)
         {
-            call.Fail(ErrorType.Unknown, $"all {KeyspaceKeys.MaxId} keyspace ids are in use");
+            call.FailInvalid($"id {id} belongs to keyspace {owner.Name}");
+        }
+        // The highest id stays unused: TiKV's clients would end its ranges beyond the keyspace keys.
+        else if (id >= KeyspaceKeys.MaxId)
+        {
+            call.Fail(
+                ErrorType.Unknown,
+                request.WithId is null
+                    ? $"all {KeyspaceKeys.MaxId} keyspace ids are in use"
+                    : $"a keyspace's id must be below {KeyspaceKeys.MaxId}"
+            );
         }
         else
         {
+            guard.Check(name, id, isChosen: request.WithId is not null, call);
+            if (call.HasFailed)
+                return;
+            var created = new KeyspaceMeta
+            {
+                Id = id,
+                Name = name,
+                CreatedAt = call.Wall / 1000,
+                StateChangedAt = call.Wall / 1000,
+            };
             call.Response.Keyspace = created;
             call.Events.Add(new KeyspaceChanged { Keyspace = created });
         }

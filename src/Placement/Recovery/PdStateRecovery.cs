@@ -22,6 +22,9 @@ internal sealed class PdStateRecovery(
     /// <summary>Far more ids than the lost members can have issued without the survivor.</summary>
     public const ulong SkippedIds = 100_000_000;
 
+    /// <summary>Returns whether PD has ever been reset. The skipped ids are the only lasting trace of that.</summary>
+    public static bool WasReset(IdAllocator ids) => ids.WindowEnd >= SkippedIds;
+
     public void Apply(PdStateReset reset)
     {
         cluster.Identity ??= reset.Identity;

@@ -23,7 +23,7 @@ internal sealed class RequiredSplitKeys(
 
     private bool SplitsKeyspaces => splitsKeyspaces && cluster.ApiVersion == APIVersion.V2;
 
-    public bool Contains(ByteString key) => (SplitsKeyspaces && keyspaces.IsBound(key)) || placement.IsBound(key);
+    public bool Contains(ByteString key) => (SplitsKeyspaces && KeyspaceTable.IsBound(key)) || placement.IsBound(key);
 
     /// <summary>
     /// Returns the keys at which to split the region. The result depends only on the region, the keyspaces and the

@@ -40,11 +40,14 @@ internal sealed class GcPlanner(
     /// </summary>
     public bool IsLeftToTidb { get; set; }
 
+    /// <summary>Whether PD advances the transaction safe point on its own.</summary>
+    public bool StartsRuns => policy is not null && !IsLeftToTidb;
+
     /// <summary>
-    /// Whether TiDB only chooses the transaction safe point, and PD lets the GC safe point follow. TiDB doesn't see the
-    /// locks in keyspaces, and no version may be removed before they are resolved.
+    /// Whether TiDB and other clients only choose the transaction safe point, and PD lets the GC safe point follow.
+    /// They don't see the locks in keyspaces, and no version may be removed before those are resolved.
     /// </summary>
-    public bool FinishesRunsOfTidb => IsLeftToTidb && policy is not null && cluster.ApiVersion == APIVersion.V2;
+    public bool FinishesRunsOfClients => policy is not null && cluster.ApiVersion == APIVersion.V2;
 
     /// <summary>
     /// Treats the timestamps of earlier incarnations as a client's, because this one can't tell who requested them.
@@ -85,7 +88,7 @@ internal sealed class GcPlanner(
     {
         if (!IsLeftToTidb)
             return policy?.Next(points, _lastTxnStart, wall, uptime);
-        return FinishesRunsOfTidb ? points.Txn : null;
+        return FinishesRunsOfClients ? points.Txn : null;
     }
 
     public PdDecision EndRun(GcEnded ended)
@@ -97,7 +100,7 @@ internal sealed class GcPlanner(
     /// <summary>Adds the policy, and the problem of the last run, to a response.</summary>
     public void AddStatus(GetGCStateResponse response)
     {
-        response.Problem = IsLeftToTidb && !FinishesRunsOfTidb ? "" : _problem;
+        response.Problem = IsLeftToTidb && !FinishesRunsOfClients ? "" : _problem;
         if (policy is null || IsLeftToTidb)
             return;
         response.LifeTimeMillis = (ulong)policy.LifeTime.TotalMilliseconds;

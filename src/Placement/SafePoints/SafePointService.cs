@@ -43,7 +43,7 @@ internal sealed class SafePointService(
     {
         if (!CheckScope(request.KeyspaceScope, call, advances: true))
             return;
-        var decision = RefuseFuture(request.Target, call.Wall) ?? points.AdvanceTxn(request.Target, call.Wall);
+        var decision = AdvanceForClient(request.Target, call.Wall);
         if (!Record(decision, call))
             return;
         call.Response.OldTxnSafePoint = points.Txn;
@@ -88,14 +88,14 @@ internal sealed class SafePointService(
 
     public void UpdateGcSafePoint(UpdateGCSafePointRequest request, PdCall<UpdateGCSafePointResponse> call)
     {
-        var decision = RefuseFuture(request.SafePoint, call.Wall)
-            ?? (
-                gc.FinishesRunsOfTidb
-                    ? points.AdvanceTxn(Math.Max(request.SafePoint, points.Txn), call.Wall)
-                    : points.AdvanceBoth(request.SafePoint, call.Wall)
-            );
-        if (Record(decision, call))
-            call.Response.NewSafePoint = decision.Gc;
+        var target = request.SafePoint;
+        var decision = gc.FinishesRunsOfClients
+            ? AdvanceForClient(Math.Max(target, points.Txn), call.Wall)
+            : WithClientBarrier(points.AdvanceBoth(target, call.Wall), target, call.Wall);
+        if (!Record(decision, call))
+            return;
+        // Clients other than TiDB compare the response with their target, so they get the value that PD's run will set.
+        call.Response.NewSafePoint = gc.StartsRuns ? Math.Clamp(target, decision.Gc, decision.Txn) : decision.Gc;
     }
 
     /// <summary>
@@ -114,7 +114,7 @@ internal sealed class SafePointService(
             SafePointTable.GcWorker when request.TTL != long.MaxValue => points.Refuse(
                 $"the safe point of {id} never expires: its TTL must be {long.MaxValue}, not {request.TTL}"
             ),
-            SafePointTable.GcWorker => RefuseFuture(target, wall) ?? points.AdvanceTxn(target, wall),
+            SafePointTable.GcWorker => AdvanceForClient(target, wall),
             _ when request.TTL <= 0 => points.RemoveBarrier(id),
             _ when IsOfBr(id) => points.Refuse(
                 "BR and the statements BACKUP and RESTORE are not supported: use tkv backup and tkv restore"
@@ -138,6 +138,15 @@ internal sealed class SafePointService(
     }
 
     // ---- Both
+
+    private SafePointDecision AdvanceForClient(ulong target, long wall) =>
+        WithClientBarrier(points.AdvanceTxn(target, wall, isOfClient: true), target, wall);
+
+    /// <summary>
+    /// Keeps PD from removing the versions that a client with its own GC still wants, even if PD is already ahead.
+    /// </summary>
+    private SafePointDecision WithClientBarrier(SafePointDecision decision, ulong target, long wall) =>
+        RefuseFuture(target, wall) ?? points.MoveClientBarrier(decision, gc.StartsRuns ? target : null, wall);
 
     /// <summary>
     /// Returns whether the request applies to the safe points that all keyspaces share; if not, fails the call. No
@@ -178,14 +187,14 @@ internal sealed class SafePointService(
     }
 
     /// <summary>
-    /// Adds the decision's event to the call, or fails the call. The safe points change only when the event is applied.
+    /// Adds the decision's event to the call, even after a refusal. Nothing changes until the event is applied.
     /// </summary>
     /// <returns>False if the decision is a refusal.</returns>
     private static bool Record(SafePointDecision decision, PdCall call)
     {
         if (decision.Refusal is { } reason)
             call.Fail(ErrorType.Unknown, reason);
-        else if (decision.Event is { } change)
+        if (decision.Event is { } change)
             call.Events.Add(change);
         return !call.HasFailed;
     }

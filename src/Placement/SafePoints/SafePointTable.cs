@@ -27,6 +27,9 @@ internal sealed class SafePointTable
 {
     public const string GcWorker = "gc_worker";
 
+    /// <summary>The barrier that keeps PD's own GC behind that of a client. It doesn't block clients.</summary>
+    public const string ClientGc = "client-gc";
+
     private const string TidbTransactions = "tidb-transactions";
 
     /// <summary>The maximum length of a barrier's id, in characters.</summary>
@@ -65,14 +68,15 @@ internal sealed class SafePointTable
         barrier.ExpiresAt == 0 ? long.MaxValue : Math.Max(0, barrier.ExpiresAt - wall) / 1000;
 
     /// <summary>Advances the transaction safe point to the target, or to the lowest barrier below it.</summary>
-    public SafePointDecision AdvanceTxn(ulong target, long wall)
+    /// <param name="isOfClient">Ignores <see cref="ClientGc"/>. <see cref="MoveClientBarrier"/> must follow.</param>
+    public SafePointDecision AdvanceTxn(ulong target, long wall, bool isOfClient = false)
     {
         if (target < Txn)
             return Refuse($"the transactions' safe point cannot decrease from {Txn} to {target}");
         // Remove the expired barriers in the same event. Otherwise they would become valid again if the clock moved
         // backwards.
         var expired = Expired(wall);
-        var blocker = Barriers(wall).FirstOrDefault(b => b.Ts < target);
+        var blocker = Barriers(wall).FirstOrDefault(b => b.Ts < target && !(isOfClient && b.Id == ClientGc));
         var reached = blocker?.Ts ?? target;
         var changes = reached > Txn || expired.Count > 0;
         return new(reached, Gc, changes ? Changed(reached, Gc, removed: expired) : null, blocker);
@@ -91,11 +95,11 @@ internal sealed class SafePointTable
 
     /// <summary>
     /// Advances both safe points together, for clients that know only one. A target below the current safe point
-    /// changes nothing.
+    /// changes nothing. <see cref="MoveClientBarrier"/> must follow.
     /// </summary>
     public SafePointDecision AdvanceBoth(ulong target, long wall)
     {
-        var advance = AdvanceTxn(Math.Max(target, Txn), wall);
+        var advance = AdvanceTxn(Math.Max(target, Txn), wall, isOfClient: true);
         var gc = Math.Max(Gc, Math.Min(target, advance.Txn));
         if (gc == Gc)
             return new(Txn, Gc, Blocker: advance.Blocker);
@@ -105,6 +109,27 @@ internal sealed class SafePointTable
             Changed(advance.Txn, gc, removed: advance.Event?.RemovedBarrierIds),
             advance.Blocker
         );
+    }
+
+    /// <summary>Adds <see cref="ClientGc"/> for a day to the decision about a client's request.</summary>
+    /// <param name="target">The safe point that the client wants. Null removes the barrier.</param>
+    public SafePointDecision MoveClientBarrier(SafePointDecision decision, ulong? target, long wall)
+    {
+        if (target is null && Find(ClientGc) is null)
+            return decision;
+        var change = decision.Event ?? Changed(decision.Txn, decision.Gc);
+        if (target is { } ts)
+            change.Barriers.Add(
+                new GcBarrier
+                {
+                    Id = ClientGc,
+                    Ts = Math.Max(ts, decision.Txn),
+                    ExpiresAt = wall + TimeSpan.MillisecondsPerDay,
+                }
+            );
+        else
+            change.RemovedBarrierIds.Add(ClientGc);
+        return decision with { Event = change };
     }
 
     /// <summary>

@@ -36,9 +36,13 @@ internal sealed class KeyspaceTable
     /// <summary>All keyspaces in id order.</summary>
     public IEnumerable<KeyspaceMeta> All => _byId.Values;
 
+    public uint NextId => _byId.Keys.Last() + 1;
+
     public KeyspaceMeta? Find(uint id) => _byId.GetValueOrDefault(id);
 
     public KeyspaceMeta? Find(string name) => _byName.GetValueOrDefault(name);
+
+    public bool CanBackUp(string name) => name == KeyspaceKeys.NoKeyspace || _byName.ContainsKey(name);
 
     public void Put(KeyspaceMeta keyspace)
     {
@@ -56,9 +60,12 @@ internal sealed class KeyspaceTable
     }
 
     /// <summary>
-    /// Returns whether the raw or the transactional keys of a keyspace begin or end at this region key.
+    /// Returns whether the raw or the transactional keys of a keyspace begin or end at this region key. That
+    /// includes unknown keyspaces: after a reset of PD, only their regions show that their ids are taken.
     /// </summary>
-    public bool IsBound(ByteString key) => _bounds.Contains(key);
+    public static bool IsBound(ByteString key) =>
+        KeyspaceKeys.IdOfRegionKey(key.Span) is not null
+        && Memcomparable.FirstBytes(key.Span).Length == KeyspaceKeys.PrefixBytes;
 
     /// <returns>
     /// The first <paramref name="max"/> keyspace bounds inside the region, ascending. Empty if the region's keys belong
@@ -86,22 +93,6 @@ internal sealed class KeyspaceTable
         return name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_')
             ? null
             : $"the name {name} is not allowed: it may contain only letters, digits, - and _";
-    }
-
-    /// <returns>Null if all ids are in use.</returns>
-    public KeyspaceMeta? New(string name, long unixSeconds)
-    {
-        var id = _byId.Keys.Last() + 1;
-        // The highest id stays unused: TiKV's clients would end its ranges beyond the keyspace keys.
-        return id >= KeyspaceKeys.MaxId
-            ? null
-            : new()
-            {
-                Id = id,
-                Name = name,
-                CreatedAt = unixSeconds,
-                StateChangedAt = unixSeconds,
-            };
     }
 
     /// <returns>Null if the keyspace may change to this state or has it already; otherwise the error message.</returns>

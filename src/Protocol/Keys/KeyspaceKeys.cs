@@ -13,11 +13,29 @@ internal static class KeyspaceKeys
 
     public const uint MaxId = ushort.MaxValue;
 
+    /// <summary>Stands for the transactional keys outside all keyspaces. No keyspace can have this name.</summary>
+    public const string NoKeyspace = ".none";
+
     /// <summary>The raw keys of all keyspaces, as request keys.</summary>
     public static (ByteString Start, ByteString End) Raw { get; } = RangeOf(RawKeySpace.RawPrefix, 0);
 
     /// <summary>The transactional keys of all keyspaces, as request keys.</summary>
     public static (ByteString Start, ByteString End) Transactional { get; } = RangeOf(TxnKeySpace.TxnPrefix, 0);
+
+    private static readonly (ByteString Start, ByteString End)[] _outside =
+    [
+        (ByteString.Empty, Raw.Start),
+        (Raw.End, Transactional.Start),
+        (Transactional.End, ByteString.Empty),
+    ];
+
+    /// <summary>Returns the parts of a range of request keys that are outside all keyspaces, in key order.</summary>
+    public static List<(ByteString Start, ByteString End)> PartsOutside(ByteString start, ByteString end) =>
+        [
+            .. _outside
+                .Where(part => KeyRanges.Overlaps(start, end, part.Start, part.End))
+                .Select(part => (KeyRanges.MaxStart(start, part.Start), KeyRanges.MinEnd(end, part.End))),
+        ];
 
     public static bool Contains(ReadOnlySpan<byte> requestKey) =>
         requestKey is [RawKeySpace.RawPrefix or TxnKeySpace.TxnPrefix, 0, ..];

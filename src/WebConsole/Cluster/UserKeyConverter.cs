@@ -11,11 +11,13 @@ namespace TiKvActors.WebConsole.Cluster;
 
 /// <summary>A key as an application knows it.</summary>
 /// <param name="Keyspace">
-/// The name of its keyspace; null if the cluster has none, or if the key lies between keyspaces.
+/// The name of its keyspace; <c>.none</c> if it is outside all keyspaces; null if the cluster has none.
 /// </param>
 internal sealed record UserKey(string? Keyspace, KeyKind Kind, byte[] Key)
 {
-    /// <summary>The keyspace and kind, such as "shop · raw"; empty without a keyspace.</summary>
+    public bool IsInKeyspace => Keyspace is not (null or KeyspaceKeys.NoKeyspace);
+
+    /// <summary>The keyspace and kind, such as "shop · raw"; empty if the cluster has no keyspaces.</summary>
     public string Place => Keyspace is null ? "" : $"{Keyspace} · {(Kind == KeyKind.Raw ? "raw" : "txn")}";
 
     public string Url => Query.Url("key", ("keyspace", Keyspace), ("kind", Kind), ("key", Key));
@@ -52,6 +54,8 @@ internal sealed class UserKeyConverter(APIVersion mode, KeyKind kind, IReadOnlyL
             throw new HttpErrorException($"This cluster has no {Format.Words(given)} keys.");
         if ((keyspace ?? (HasKeyspaces ? "DEFAULT" : null)) is not { } name)
             return new UserKey(null, chosen ?? Kinds[0], key);
+        if (HasKeyspaces && name == KeyspaceKeys.NoKeyspace)
+            return new UserKey(name, KeyKind.Transactional, key);
         var found = keyspaces.FirstOrDefault(k => k.Name == name) ?? keyspaces.FirstOrDefault(k => $"{k.Id}" == name);
         return new UserKey(
             found?.Name ?? throw HttpErrorException.NotFound($"There is no keyspace {name}."),
@@ -63,6 +67,8 @@ internal sealed class UserKeyConverter(APIVersion mode, KeyKind kind, IReadOnlyL
     /// <param name="key">A key that <see cref="Choose"/> has returned.</param>
     public ByteString ToRegionKey(UserKey key)
     {
+        if (key.Keyspace == KeyspaceKeys.NoKeyspace)
+            return RegionKeys.FromTxnKey(ByteString.CopyFrom(key.Key));
         var id = new KeyspaceId(keyspaces.FirstOrDefault(k => k.Name == key.Keyspace)?.Id ?? 0);
         KeySpace keys = key.Kind == KeyKind.Raw ? new RawKeySpace(mode, id) : new TxnKeySpace(mode, id);
         return keys.ToRegionKey(keys.ToRequestKey(key.Key));
@@ -70,8 +76,10 @@ internal sealed class UserKeyConverter(APIVersion mode, KeyKind kind, IReadOnlyL
 
     public UserKey OfRequestKey(ReadOnlySpan<byte> key)
     {
-        if (!HasKeyspaces || KeyspaceKeys.IdOf(key) is not { } id)
+        if (!HasKeyspaces)
             return new UserKey(null, Kinds[0], key.ToArray());
+        if (KeyspaceKeys.IdOf(key) is not { } id)
+            return new UserKey(KeyspaceKeys.NoKeyspace, KeyKind.Transactional, key.ToArray());
         return new UserKey(
             keyspaces.FirstOrDefault(k => k.Id == id.Value)?.Name ?? id.ToString(),
             KeyspaceKeys.IsRaw(key) ? KeyKind.Raw : KeyKind.Transactional,
@@ -92,7 +100,7 @@ internal sealed class UserKeyConverter(APIVersion mode, KeyKind kind, IReadOnlyL
     {
         var first = OfRegionKey(start);
         var after = OfRegionKey(end);
-        if (first.Keyspace is not null && (after.Place == first.Place || IsEndOfKeyspace(start, end, after)))
+        if (first.IsInKeyspace && (after.Place == first.Place || IsEndOfKeyspace(start, end, after)))
             return (first.Place, Bound(first, "(first)"), Bound(after, "(last)"));
         return ("", start.IsEmpty ? "(first)" : Label(start), end.IsEmpty ? "(last)" : Label(end));
 
@@ -104,8 +112,8 @@ internal sealed class UserKeyConverter(APIVersion mode, KeyKind kind, IReadOnlyL
     public string Label(ByteString regionKey)
     {
         var key = OfRegionKey(regionKey);
-        if (key.Keyspace is null || key.Key.Length > 0)
-            return Format.Preview(key.Key, 48) + (key.Keyspace is null ? "" : $" ({key.Place})");
+        if (!key.IsInKeyspace || key.Key.Length > 0)
+            return Format.Preview(key.Key, 48) + (key.IsInKeyspace ? $" ({key.Place})" : "");
         // The last keyspace ends where the next one would begin.
         var before =
             uint.TryParse(key.Keyspace, CultureInfo.InvariantCulture, out var id)
@@ -117,6 +125,6 @@ internal sealed class UserKeyConverter(APIVersion mode, KeyKind kind, IReadOnlyL
 
     // The first bytes of a region key are those of its request key.
     private static bool IsEndOfKeyspace(ByteString start, ByteString end, UserKey after) =>
-        after is { Keyspace: not null, Key: [] }
+        after is { IsInKeyspace: true, Key: [] }
         && BinaryPrimitives.ReadUInt32BigEndian(end.Span) == BinaryPrimitives.ReadUInt32BigEndian(start.Span) + 1;
 }

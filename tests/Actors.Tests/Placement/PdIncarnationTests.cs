@@ -83,7 +83,9 @@ public sealed class PdIncarnationTests : IAsyncLifetime
             before.GcBarriers.Select(b => (b.BarrierId, b.BarrierTs)),
             after.GcBarriers.Select(b => (b.BarrierId, b.BarrierTs))
         );
-        Assert.All(after.GcBarriers, b => Assert.InRange(b.TtlSeconds, 900_000, 1_000_000));
+        Assert.All(after.GcBarriers.Where(b => b.BarrierId != "client-gc"), b =>
+            Assert.InRange(b.TtlSeconds, 900_000, 1_000_000)
+        );
 
         async Task<GCState> StateAsync(IActorRef pd) =>
             (await pd.AskPdAsync<GetGCStateResponse>(new GetGCStateRequest { Header = header })).GcState;

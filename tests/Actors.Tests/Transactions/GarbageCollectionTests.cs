@@ -58,7 +58,7 @@ public sealed class GarbageCollectionTests
 
         await held.DisposeAsync();
         await Eventually.TrueAsync(
-            async () => (await admin.Gc.GetStateAsync()).Barriers.Count == 0,
+            async () => (await admin.Gc.GetStateAsync()).Barriers is [{ BarrierId: "client-gc" }],
             "the client needs nothing old any more"
         );
         await admin.Gc.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync());

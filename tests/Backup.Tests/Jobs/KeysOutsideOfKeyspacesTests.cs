@@ -57,10 +57,44 @@ public sealed class KeysOutsideOfKeyspacesTests : BackupTestBase
         await AssertAllAsync(fromBackup.Client, "saved");
         Assert.Equal("left", await GetAsync(fromBackup.Client, "rest"));
         await AssertRowsAsync(Rows, fromBackup.Client);
+        Assert.Equal("left", (await fromBackup.RunAsync(0, "txn", "get", "rest", "--keyspace=.none")).Output.Trim());
 
         await using var fromLog = await PlaygroundProcess.StartAsync(OneStore);
         await fromLog.RunAsync(0, "restore", $"{Location}", "--to", "latest");
         await AssertAllAsync(fromLog.Client, "logged");
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Diagnosis_reports_hashed_keys_and_the_garbage_collection_of_a_client()
+    {
+        await using var cluster = await PlaygroundProcess.StartAsync(OneStore);
+        await cluster.Client.Admin.Gc.AdvanceTxnSafePointAsync(await cluster.Client.Admin.GetTimestampAsync());
+        foreach (var key in new[] { @"\x81", @"\x92", @"\xa3", @"\xb4" })
+            await cluster.RunAsync(0, "txn", "put", key, "v", "--keyspace=.none");
+
+        var (findings, _) = await cluster.RunAsync(1, "ctl", "diagnose", "--json");
+
+        Assert.Contains("--api v1", findings);
+        Assert.Contains("barrier client-gc", findings);
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Backup_keeps_the_keys_of_a_nameless_keyspace_apart_from_a_later_one()
+    {
+        await using var source = await PlaygroundProcess.StartAsync(OneStore);
+        await source.RunAsync(0, "ctl", "keyspace", "create", "blog", "--id=2");
+        var put = new RawPutRequest { Key = Bytes("r\0\0\u0001k"), Value = Bytes("of shop") };
+        Assert.Empty((await AskAsync<RawPutResponse>(source.Client, put.Key, put.Clone)).Error);
+        await source.RunAsync(0, "backup", "create", $"{Location}");
+
+        await using var target = await PlaygroundProcess.StartAsync(OneStore);
+        await target.RunAsync(0, "restore", $"{Location}");
+
+        await target.RunAsync(3, "raw", "get", "k", "--keyspace=blog");
+        await target.RunAsync(0, "ctl", "keyspace", "create", "shop", "--id=1");
+        Assert.Equal("of shop", (await target.RunAsync(0, "raw", "get", "k", "--keyspace=shop")).Output.Trim());
     }
 
     /// <summary>Returns a value for the family default, which ends like a raw value that expired in 1970.</summary>

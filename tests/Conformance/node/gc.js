@@ -35,6 +35,7 @@ test('who needs old versions holds the safe point back', async () => {
   const held = await pd('AdvanceTxnSafePoint', { target: now });
   assert.equal(held.new_txn_safe_point, old);
   assert.match(held.blocker_description, /backup/);
+  assert.equal((await pd('DeleteGCBarrier', { barrier_id: 'client-gc' })).deleted_barrier_info.barrier_ts, now);
   const { gc_state: state } = await pd('GetGCState', { keyspace_scope: { keyspace_id: 0xffffffff } });
   assert.deepEqual([state.txn_safe_point, state.gc_barriers.map(b => b.barrier_id).sort()], [old, ['backup', 'reader']]);
   assert.deepEqual((await pd('GetAllKeyspacesGCStates', {})).gc_states[0], state);
@@ -54,6 +55,8 @@ test('old versions go, and nobody reads or writes below them', eachWay('old', as
   assert.deepEqual([await versions(k('a')), await versions(k('b'))], ['Put,Put', 'Del,Put']);
   const end = await timestamp();
   assert.equal((await pd('UpdateGCSafePoint', { safe_point: end })).new_safe_point, end);
+  // PD would take up to a minute to finish the run.
+  await pd('AdvanceGCSafePoint', { target: end });
   // Stores learn the new safe point with their next heartbeat.
   const refused = /is beyond PD's/;
   for (const timeout = Date.now() + 60000; refused.test((await send('KvGC', { safe_point: end })).error?.abort);)

@@ -225,6 +225,12 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         // After a membership change, the table in the stores' directories has a revision.
         await cluster.RunAsync("ctl", "member", "add", "9", "127.0.0.1:1", "--no-wait");
         var stores = await StoreIdsAsync(cluster, 4);
+        await cluster.RunAsync("ctl", "keyspace", "create", "shop");
+        await cluster.RunAsync("raw", "put", "pear", "40", "--keyspace=shop");
+        await Eventually.TrueAsync(
+            async () => (await cluster.RunAsync("ctl", "region", "list")).Contains(" 1 raw"),
+            "the keyspace has a region of its own"
+        );
         var before = await FillAsync(cluster.Endpoints);
         await Task.WhenAll(cluster[0].KillAsync(), cluster[3].KillAsync());
         await Task.WhenAll(cluster[1].KillAsync(), cluster[2].KillAsync());
@@ -241,6 +247,14 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         {
             Assert.Equal(3, (int)(await tikv.Admin.Stores.GetReplicationAsync()).Replicas);
             Assert.Contains(stores[3], (await tikv.Admin.Stores.ListAsync()).Select(s => s.Id));
+            var refusal = await Assert.ThrowsAsync<ServerErrorException>(() =>
+                tikv.Admin.Keyspaces.CreateAsync("blog")
+            );
+            Assert.Contains("ids up to 1 may have data", refusal.Message);
+            await tikv.Admin.Keyspaces.CreateWithIdAsync("shop", id: 1, default);
+            Assert.Equal(2u, (await tikv.Admin.Keyspaces.CreateAsync("blog")).Id);
+            await using var shop = new TikvClient($"{cluster.PdOf(1)},keyspace=shop");
+            Assert.Equal("40"u8.ToArray(), await shop.Raw.GetAsync("pear"));
         }
 
         await AssertEndsAsync(cluster.Launch(0, "--role pd"), "a meta group that was declared lost");

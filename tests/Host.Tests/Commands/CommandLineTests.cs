@@ -998,6 +998,7 @@ public class CommandLineTests(SharedPlayground cluster)
         await admin.Gc.AdvanceTxnSafePointAsync(timestamp - 1);
         await admin.Gc.AdvanceGcSafePointAsync(timestamp - 2);
         Assert.Equal(timestamp, (await admin.Gc.AdvanceTxnSafePointAsync(timestamp + 1)).NewTxnSafePoint);
+        Assert.True(await admin.Gc.DeleteBarrierAsync("client-gc"));
 
         var (exitCode, output, error) = await RunAsync("ctl", "gc");
         Assert.Equal((0, ""), (exitCode, error));

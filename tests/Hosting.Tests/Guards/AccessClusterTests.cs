@@ -89,7 +89,8 @@ public sealed class AccessClusterTests
             "the new PD has the grants"
         );
         await cluster.RunAsync("shop", 1, "ctl keyspace create stolen");
-        await cluster.RunAsync("admin", 0, "ctl keyspace create shop");
+        await cluster.RunAsync("admin", 1, "ctl keyspace create blog");
+        await cluster.RunAsync("admin", 0, "ctl keyspace create blog --id 2");
     }
 
     [Fact]

@@ -59,6 +59,10 @@ internal sealed record RowRange(
             ? [this, this with { ColumnFamily = "lock" }, this with { ColumnFamily = "write" }]
             : [this];
 
+    /// <summary>Returns whether a user's choice of a keyspace, which may be <c>.none</c>, includes the range.</summary>
+    public bool IsIn(string keyspace) =>
+        keyspace == KeyspaceKeys.NoKeyspace ? !KeyspaceKeys.Contains(Start.Span) : keyspace == Keyspace;
+
     public bool Overlaps(RowRange other) => KeyRanges.Overlaps(Start, End, other.Start, other.End);
 
     /// <summary>Returns the parts that are in other ranges, which don't overlap each other, in key order.</summary>

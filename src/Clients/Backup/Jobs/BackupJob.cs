@@ -160,6 +160,8 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         if (found is { IsComplete: true })
             throw new BackupException($"backup {files} already exists: choose another name, or delete it");
         var (summary, content) = await BackupPlan.CreateAsync(cluster, options, cancellation);
+        if (found is null)
+            await BackupPlan.CheckScopeAsync(cluster, options, summary.Timestamp, cancellation);
         var timeline = await cluster.MarkAsync(cancellation);
         summary = summary with { Mark = timeline.LastMark, LeadMillis = timeline.LeadAt(summary.Timestamp) };
         if (found is not null)

@@ -13,6 +13,7 @@ internal static class BackupPlan
 {
     private const string DefaultKeyspace = "DEFAULT";
     private const string RangeScope = "a range of ";
+    private const string RawKeysAreInDefault = "the raw keys of clients without a keyspace are in keyspace DEFAULT";
 
     /// <summary>Returns a manifest without any rows.</summary>
     /// <exception cref="InvalidRequestException">The options don't fit the cluster.</exception>
@@ -32,14 +33,19 @@ internal static class BackupPlan
             .Where(k => only is null || k.Name == only)
             .Select(k => new SavedKeyspace(k.Id, k.Name, k.State))
             .ToList();
-        if (only is not null && keyspaces.Count == 0)
+        var isOutside = hasKeyspaces && only == KeyspaceKeys.NoKeyspace;
+        if (isOutside && options.Kinds == KeyKinds.Raw)
+            throw new InvalidRequestException(RawKeysAreInDefault);
+        if (only is not null && !isOutside && keyspaces.Count == 0)
             throw new InvalidRequestException($"the cluster has no keyspace named {only}");
 
         var ranges = !hasKeyspaces
             ? WithoutKeyspaces(cluster, options)
             : keyspaces
                 .SelectMany(k => RangesOf(cluster, k, options))
-                .Concat(only is null ? OutsideOfKeyspaces(cluster, keyspaces[^1]) : []);
+                .Concat(only is null ? OutsideOfKeyspaces(cluster, keyspaces) : []);
+        if (isOutside)
+            ranges = new KeysWithoutKeyspace(cluster, options.Start, options.End).ToRanges();
         var settings = await cluster.Admin.Scheduling.GetSettingsAsync(cancellationToken: cancellation);
         var rules = await cluster.Admin.Rules.ListAsync(cancellation);
         return (
@@ -60,6 +66,27 @@ internal static class BackupPlan
                 LacksDefaultRule = rules.All(rule => rule.Status.Rule.Name != Protocol.PlacementRule.DefaultId),
             }
         );
+    }
+
+    /// <summary>Tells a user who has probably chosen the wrong keys.</summary>
+    /// <exception cref="InvalidRequestException">The backup would be empty because it names no keyspace.</exception>
+    public static async Task CheckScopeAsync(
+        BulkClient cluster,
+        BackupOptions options,
+        ulong timestamp,
+        CancellationToken cancellation
+    )
+    {
+        if (options is { Keyspace: KeyspaceKeys.NoKeyspace, Kinds: KeyKinds.All })
+            options.OnNotice?.Invoke($"backing up only transactional keys: {RawKeysAreInDefault}");
+        if (options.Kinds == KeyKinds.Raw || (options.Keyspace is null && !HasRange(options)))
+            return;
+        var outside = new KeysWithoutKeyspace(cluster, options.Start, options.End);
+        if (!await outside.AreOverlookedAsync(options.Keyspace, options.Kinds, [timestamp], cancellation))
+            return;
+        if (options.Keyspace is null)
+            throw new InvalidRequestException($"the backup would be empty: {KeysWithoutKeyspace.Hint}");
+        options.OnNotice?.Invoke(KeysWithoutKeyspace.Hint);
     }
 
     /// <summary>
@@ -107,23 +134,28 @@ internal static class BackupPlan
     }
 
     /// <summary>
-    /// Returns the keys of transactional clients of API V1, and those with the id of a keyspace that was never created.
+    /// Returns the keys of transactional clients of API V1, and those with the id of a keyspace that PD doesn't know.
     /// </summary>
-    private static IEnumerable<RowRange> OutsideOfKeyspaces(BulkClient cluster, SavedKeyspace last)
+    private static IEnumerable<RowRange> OutsideOfKeyspaces(BulkClient cluster, List<SavedKeyspace> keyspaces)
     {
         var raw = KeyspaceKeys.Raw;
         var transactional = KeyspaceKeys.Transactional;
         RowRange[] ranges =
         [
             Outside(KeyKind.Transactional, ByteString.Empty, raw.Start),
-            Outside(KeyKind.Raw, EndOfLast(KeyKind.Raw), raw.End),
+            .. AfterEach(KeyKind.Raw, raw.End),
             Outside(KeyKind.Transactional, raw.End, transactional.Start),
-            Outside(KeyKind.Transactional, EndOfLast(KeyKind.Transactional), transactional.End),
+            .. AfterEach(KeyKind.Transactional, transactional.End),
             Outside(KeyKind.Transactional, transactional.End, ByteString.Empty),
         ];
         return ranges.Where(range => range.Start != range.End);
 
-        ByteString EndOfLast(KeyKind kind) => cluster.KeysOf(kind, last.Id).ToRequestEnd([]);
+        IEnumerable<RowRange> AfterEach(KeyKind kind, ByteString end)
+        {
+            var known = keyspaces.ConvertAll(keyspace => cluster.KeysOf(kind, keyspace.Id));
+            var nextStarts = known.Skip(1).Select(keys => keys.ToRequestStart([])).Append(end);
+            return known.Zip(nextStarts, (keys, next) => Outside(kind, keys.ToRequestEnd([]), next));
+        }
 
         static RowRange Outside(KeyKind kind, ByteString start, ByteString end) =>
             new(kind, Keyspace: null, ByteString.Empty, start, end);

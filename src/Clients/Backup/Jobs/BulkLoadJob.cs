@@ -88,12 +88,21 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
     {
         var (first, last) = Sorting(folder, sorter.EndRun);
         var end = last.Length < MaxBoundBytes ? [.. last, 0] : KeyRanges.EndOfPrefix(last.AsSpan(0, MaxBoundBytes));
-        return RowRange.Of(
+        var range = RowRange.Of(
             _keys,
             cluster.Connection.Environment.Options.Keyspace,
             first[..Math.Min(first.Length, MaxBoundBytes)],
             end
         );
+        if (
+            options.Transactional
+            && cluster.Connection.IsOutsideOfKeyspaces
+            && !KeyspaceKeys.PartsOutside(range.Start, range.End).Contains((range.Start, range.End))
+        )
+            throw new TargetNotEmptyException(
+                @"a bulk load must not span the keys of keyspaces, which begin with r\x00 or x\x00"
+            );
+        return range;
     }
 
     private static IEnumerable<ImportChunk> Divide(RowRange range, IEnumerable<ReadOnlyMemory<byte>> sorted)

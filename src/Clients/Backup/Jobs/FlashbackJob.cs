@@ -13,12 +13,16 @@ namespace TiKvActors.Backup.Jobs;
 /// Reverts the transactional keys of a range to their values at a timestamp. All regions are fenced before the commit
 /// timestamp is chosen, so no snapshot sees only part of the change.
 /// </summary>
-internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong version)
+internal sealed class FlashbackJob(BulkClient cluster, TikvBytes start, TikvBytes end, ulong version)
 {
     /// <summary>
     /// How long an interrupted flashback can be retried with the same timestamp. Its regions stay fenced until it is.
     /// </summary>
     private static readonly TimeSpan _barrierTtl = TimeSpan.FromDays(1);
+
+    private readonly List<RowRange> _ranges = cluster.Connection.IsOutsideOfKeyspaces
+        ? new KeysWithoutKeyspace(cluster, start, end).ToRanges()
+        : [RowRange.Of(cluster.Connection.TxnKeys, cluster.Connection.Environment.Options.Keyspace, start, end)];
 
     /// <returns>A timestamp from just before the flashback.</returns>
     public async Task<ulong> RunAsync(CancellationToken cancellation)
@@ -30,13 +34,18 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
             throw new InvalidRequestException(
                 $"the cluster has not issued timestamp {version}: PD was down then, or {Timeline.Reverted}"
             );
-        if (await new ImportRecords(cluster).FindOverlappingAsync([range], cancellation) is { } import)
+        if (await new ImportRecords(cluster).FindOverlappingAsync(_ranges, cancellation) is { } import)
             throw ImportRecords.InTheWay(import);
         await CheckSafePointAsync(cancellation);
         await CheckVersionsAsync(cancellation);
-        await WaitForOldTransactionsAsync(cancellation);
-        await ResolveEndedTransactionsAsync(startTs, cancellation);
-        var id = $"flashback-{XxHash3.HashToUInt64([.. range.Start.Span, .. range.End.Span]):x16}";
+        await CheckKeyspaceAsync(startTs, cancellation);
+        foreach (var range in _ranges)
+        {
+            await WaitForOldTransactionsAsync(range, cancellation);
+            await ResolveEndedTransactionsAsync(range, startTs, cancellation);
+        }
+
+        var id = $"flashback-{XxHash3.HashToUInt64([.. _ranges[0].Start.Span, .. _ranges[^1].End.Span]):x16}";
         var barrier = new BackupGcBarrier(cluster, id, version, _barrierTtl);
         if (!await barrier.TrySetAsync(cancellation))
             await CheckSafePointAsync(cancellation);
@@ -44,11 +53,11 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
         var commitTs = 0ul;
         try
         {
-            await cluster.SendToRegionsAsync("closing a region", [range], Prepare, isExclusive: true, cancellation);
+            await cluster.SendToRegionsAsync("closing a region", _ranges, Prepare, isExclusive: true, cancellation);
             commitTs = await cluster.TimestampAsync(cancellation);
             await cluster.SendToRegionsAsync(
                 "flashback of a region",
-                [range],
+                _ranges,
                 Finish,
                 isExclusive: false,
                 cancellation
@@ -85,6 +94,14 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
             };
     }
 
+    private async Task CheckKeyspaceAsync(ulong startTs, CancellationToken cancellation)
+    {
+        var keyspace = cluster.Connection.Environment.Options.Keyspace;
+        var outside = new KeysWithoutKeyspace(cluster, start, end);
+        if (await outside.AreOverlookedAsync(keyspace, KeyKinds.Transactional, [version, startTs], cancellation))
+            throw new InvalidRequestException($"there is nothing to revert: {KeysWithoutKeyspace.Hint}");
+    }
+
     private async Task CheckSafePointAsync(CancellationToken cancellation)
     {
         var safePoint = (await cluster.Admin.Gc.GetStateAsync(cancellation)).TxnSafePoint;
@@ -100,7 +117,7 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
     /// </summary>
     private async Task CheckVersionsAsync(CancellationToken cancellation)
     {
-        await foreach (var part in cluster.DivideAsync([range], cancellation))
+        await foreach (var part in cluster.DivideAsync(_ranges, cancellation))
         {
             var reader = new PagedRowReader(
                 cluster,
@@ -122,7 +139,7 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
     /// <summary>
     /// Commits the locks that committed transactions have left, so that undoing the flashback restores their values.
     /// </summary>
-    private async Task ResolveEndedTransactionsAsync(ulong startTs, CancellationToken cancellation)
+    private async Task ResolveEndedTransactionsAsync(RowRange range, ulong startTs, CancellationToken cancellation)
     {
         try
         {
@@ -137,7 +154,7 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
     /// <summary>
     /// A flashback rolls back all locks, but those that are older than its timestamp may represent committed values.
     /// </summary>
-    private async Task WaitForOldTransactionsAsync(CancellationToken cancellation)
+    private async Task WaitForOldTransactionsAsync(RowRange range, CancellationToken cancellation)
     {
         var call = cluster.Start("waiting for older transactions", cancellation);
         while (await cluster.ClearLocksAsync(range, version, cancellation) is { } held)

@@ -51,7 +51,7 @@ internal sealed class RestoreJob
                 s.Range.IsOf(options.Kinds)
                 && (
                     options.Keyspace is { } only
-                        ? s.Range.Keyspace == only
+                        ? cluster.ApiVersion == APIVersion.V2 && s.Range.IsIn(only)
                         : s.Range.Keyspace is not null || content.Keyspaces.Count == 0 || s.Sum().Keys > 0
                 )
             ),
@@ -64,12 +64,23 @@ internal sealed class RestoreJob
             throw new InvalidRequestException(
                 $"backup {files} has no such keys: it is of {manifest.Summary.Scope}, and has {names}"
             );
+        if (options.IntoKeyspace == KeyspaceKeys.NoKeyspace)
+            throw new InvalidRequestException(
+                "a restore cannot move keys out of a keyspace: copy them with tkv txn export and tkv txn import"
+            );
         if (
-            options.IntoKeyspace is not null
+            options.Keyspace == "DEFAULT"
+            && _sections.TrueForAll(s => s.Sum().Keys == 0)
+            && content.Sections.Any(s => s.Range.IsIn(KeyspaceKeys.NoKeyspace) && s.Sum().Keys > 0)
+        )
+            options.OnNotice?.Invoke(KeysWithoutKeyspace.Hint);
+        if (
+            options is { IntoKeyspace: not null, Keyspace: not KeyspaceKeys.NoKeyspace }
             && _sections.Select(s => s.Range.Keyspace).Distinct().ToList() is not [not null]
         )
             throw new InvalidRequestException(
-                $"choose one keyspace with RestoreOptions.Keyspace (tkv: --keyspace): backup {files} has {names}"
+                "choose one keyspace with RestoreOptions.Keyspace (tkv: --keyspace), "
+                    + $"or {KeyspaceKeys.NoKeyspace}: backup {files} has {names}"
             );
     }
 
@@ -83,7 +94,7 @@ internal sealed class RestoreJob
     {
         var job = new RestoreJob(cluster, files, options, manifest);
         foreach (
-            var keyspace in job._content.Keyspaces.Count == 0
+            var keyspace in cluster.ApiVersion != APIVersion.V2
                 ? []
                 : await cluster.Admin.Keyspaces.ListAsync(cancellation)
         )
@@ -201,9 +212,9 @@ internal sealed class RestoreJob
     /// </summary>
     private RowRange? FindPlaceOf(RowRange saved)
     {
-        if (saved.Keyspace is null)
-            return saved;
         var name = _options.IntoKeyspace ?? saved.Keyspace;
+        if (name is null)
+            return saved;
         if (_keyspaces.TryGetValue(name, out var id))
             return RowRange.Of(
                 _cluster.KeysOf(saved.Kind, id),
@@ -221,14 +232,26 @@ internal sealed class RestoreJob
     /// <summary>Creates the missing keyspaces in id order, so that they get the same ids in a new cluster.</summary>
     private async Task CreateKeyspacesAsync(CancellationToken cancellation)
     {
-        foreach (var saved in SelectedKeyspaces().Where(k => !_keyspaces.ContainsKey(_options.IntoKeyspace ?? k.Name)))
+        // A copy under another name is made to be read, so it is enabled.
+        var selected = _options.IntoKeyspace is { } into
+            ? [new SavedKeyspace(0, into, KeyspaceState.Enabled)]
+            : SelectedKeyspaces();
+        // If ids were skipped, PD would choose others, which may be those of keys whose keyspace has lost its name.
+        var namesIds =
+            _options is { Keyspace: null, IntoKeyspace: null }
+            && _content.Keyspaces is [_, .., var last]
+            && last.Id >= _content.Keyspaces.Count;
+        foreach (var saved in selected.Where(k => !_keyspaces.ContainsKey(k.Name)))
         {
-            var created = await _cluster.Admin.Keyspaces.CreateAsync(_options.IntoKeyspace ?? saved.Name, cancellation);
+            var created = await _cluster.Admin.Keyspaces.CreateWithIdAsync(
+                saved.Name,
+                namesIds ? saved.Id : null,
+                cancellation
+            );
             _keyspaces.Add(created.Name, created.Id);
             _options.OnNotice?.Invoke($"created keyspace {created.Name} with id {created.Id}");
-            // A keyspace goes through its states one by one. A copy under another name is made to be read, so it stays
-            // enabled.
-            for (var state = KeyspaceState.Disabled; _options.IntoKeyspace is null && state <= saved.State; state++)
+            // A keyspace goes through its states one by one.
+            for (var state = KeyspaceState.Disabled; state <= saved.State; state++)
                 await _cluster.Admin.Keyspaces.SetStateAsync(created.Id, state, cancellation);
         }
     }
@@ -267,7 +290,7 @@ internal sealed class RestoreJob
     /// </summary>
     private PlacementRule? FindPlaceOf(PlacementRule rule)
     {
-        if (_content.Keyspaces.Count == 0 || (rule.StartKey.IsEmpty && rule.EndKey.IsEmpty))
+        if (_cluster.ApiVersion != APIVersion.V2 || (rule.StartKey.IsEmpty && rule.EndKey.IsEmpty))
             return rule;
         var start = RegionKeys.ToTxnKey(rule.StartKey);
         var end = RegionKeys.ToTxnKey(rule.EndKey);

@@ -127,8 +127,8 @@ internal sealed class LogBackupJob(
         var none = ByteString.Empty;
         if (_options.Keyspace is not null)
         {
-            var range = (await BackupPlan.CreateAsync(cluster, _options, cancellation)).Content.Sections[0].Range;
-            return new WatchedKeys(space, none, [(range.Start, range.End)]);
+            var sections = (await BackupPlan.CreateAsync(cluster, _options, cancellation)).Content.Sections;
+            return new WatchedKeys(space, none, [.. sections.Select(s => (s.Range.Start, s.Range.End))]);
         }
 
         // Everything around the raw keys, so that later keyspaces are included.

@@ -49,7 +49,7 @@ internal static class PointInTimeRestore
             using var replayed = new PointInTimeBackup(full, timestamp, changes, folder);
             var last = segments.First(segment => segment.To >= timestamp).Manifest;
             var ranges = last.Content!.Sections.Select(s => s.Range)
-                .Where(range => options.Keyspace is null || range.Keyspace == options.Keyspace);
+                .Where(range => options.Keyspace is null || range.IsIn(options.Keyspace));
             var sections = await replayed.ReplayAsync(
                 saved,
                 ranges,

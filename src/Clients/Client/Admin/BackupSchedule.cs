@@ -16,7 +16,7 @@ public sealed class BackupSchedule
     /// </summary>
     public required string Location { get; init; }
 
-    /// <summary>The name of the keyspace to back up. Null: the whole cluster.</summary>
+    /// <summary>The name of the keyspace to back up, or <c>.none</c>. Null: the whole cluster.</summary>
     public string? Keyspace { get; init; }
 
     /// <summary>

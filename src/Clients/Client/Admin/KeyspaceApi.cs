@@ -43,19 +43,26 @@ public sealed class KeyspaceApi
     /// <summary>Creates a keyspace.</summary>
     /// <param name="name">1 to 20 letters, digits, hyphens and underscores.</param>
     /// <exception cref="ServerErrorException">
-    /// A keyspace with this name exists, the name is invalid, or the cluster's API mode is not v2.
+    /// A keyspace with this name exists, the name is invalid, or the cluster's API mode is not v2. Or PD was reset, and
+    /// the next id may have data.
     /// </exception>
     /// <exception cref="UndeterminedException">
     /// PD did not respond in time. Or the keyspace exists, but an earlier attempt of this call may have created it.
     /// </exception>
-    public async Task<KeyspaceInfo> CreateAsync(string name, CancellationToken cancellationToken = default)
+    public Task<KeyspaceInfo> CreateAsync(string name, CancellationToken cancellationToken = default) =>
+        CreateWithIdAsync(name, id: null, cancellationToken);
+
+    /// <param name="id">The keyspace gets this id, and any data that has it. Null: PD chooses an unused one.</param>
+    internal async Task<KeyspaceInfo> CreateWithIdAsync(string name, uint? id, CancellationToken cancellationToken)
     {
+        var request = id is null
+            ? new CreateKeyspaceRequest { Name = name }
+            : new CreateKeyspaceRequest
+            {
+                WithId = new KeyspaceMeta { Name = name, Id = id.Value },
+            };
         var response = await _cluster
-            .ChangePdAsync<CreateKeyspaceResponse>(
-                $"creation of keyspace {name}",
-                () => new CreateKeyspaceRequest { Name = name },
-                cancellationToken
-            )
+            .ChangePdAsync<CreateKeyspaceResponse>($"creation of keyspace {name}", request.Clone, cancellationToken)
             .ConfigureAwait(false);
         return Describe(response.Keyspace);
     }

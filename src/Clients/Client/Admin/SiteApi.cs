@@ -79,6 +79,8 @@ public sealed class SiteApi
 
     private async Task ReplaceAsync(string? keyspace, SitePlan? plan, CancellationToken cancellationToken)
     {
+        if (keyspace == KeyspaceKeys.NoKeyspace)
+            throw new InvalidRequestException("keys without a keyspace follow the cluster's plan: name no keyspace");
         KeyspaceInfo? found = null;
         if (keyspace is not null)
             found = await _admin.Keyspaces.GetAsync(keyspace, cancellationToken).ConfigureAwait(false)

@@ -46,6 +46,9 @@ internal sealed class ClusterConnection : IAsyncDisposable
 
     public TxnKeySpace TxnKeys => Cluster.TxnKeys;
 
+    /// <summary>Whether the cluster has keyspaces, and the client's transactional keys are in none of them.</summary>
+    public bool IsOutsideOfKeyspaces => TxnKeys.ApiVersion != Keys.ApiVersion;
+
     /// <summary>
     /// Whether an API v1 cluster holds raw or transactional keys, as far as the client knows. See
     /// <see cref="LearnKeyKindAsync"/>.
@@ -192,11 +195,12 @@ internal sealed class ClusterConnection : IAsyncDisposable
                     + $"but a cluster of API mode {(TikvApiVersion)mode} has no keyspaces"
             );
         var keyspace =
-            options.Keyspace is null || mode != APIVersion.V2
+            options.Keyspace is null or KeyspaceKeys.NoKeyspace || mode != APIVersion.V2
                 ? KeyspaceId.Default
                 : await FindKeyspaceAsync(call, options.Keyspace, options.KeyspaceId).ConfigureAwait(false);
         var keys = new RawKeySpace(mode, keyspace);
-        var txnKeys = new TxnKeySpace(mode, keyspace);
+        var isOutside = mode == APIVersion.V2 && options.Keyspace == KeyspaceKeys.NoKeyspace;
+        var txnKeys = new TxnKeySpace(isOutside ? APIVersion.V1 : mode, keyspace);
         _parts = new ClusterParts(
             keys,
             txnKeys,

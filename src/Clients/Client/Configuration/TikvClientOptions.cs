@@ -33,6 +33,8 @@ public sealed record TikvClientOptions : IBindableOptions
     /// <summary>
     /// The keyspace whose keys the client uses: its name, or its id in digits. Null: the keyspace DEFAULT. Only
     /// clusters of API mode v2 have keyspaces. It must exist and be enabled when the client connects.
+    /// <c>.none</c> selects what TiKV's clients use without a keyspace: the transactional keys outside all keyspaces,
+    /// and the raw keys of DEFAULT.
     /// </summary>
     public string? Keyspace { get; set; }
 
@@ -184,7 +186,7 @@ public sealed record TikvClientOptions : IBindableOptions
     internal KeyspaceId? KeyspaceId =>
         Keyspace switch
         {
-            null => Protocol.Keys.KeyspaceId.Default,
+            null or KeyspaceKeys.NoKeyspace => Protocol.Keys.KeyspaceId.Default,
             "" => throw new InvalidRequestException("Keyspace is empty: give a name or an id, or leave it out"),
             _ when uint.TryParse(Keyspace, NumberStyles.None, CultureInfo.InvariantCulture, out var id)
                     && id <= Protocol.Keys.KeyspaceId.MaxValue => new(id),

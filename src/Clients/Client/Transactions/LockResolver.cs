@@ -219,11 +219,13 @@ internal sealed class LockResolver
 
         public Exception ToException(KeyError error) => KeyErrorConverter.ToException(error, call, cluster.Keys);
 
-        /// <summary>A backup also encounters the locks of clients that use API V1 in an API v2 cluster.</summary>
+        /// <summary>A backup encounters locks inside and outside keyspaces, whichever keys its client has.</summary>
         private IRegionRequest InModeOf(ByteString key, IRegionRequest request)
         {
             if (!KeyspaceKeys.Contains(key.Span))
                 request.Context ??= new Context { ApiVersion = APIVersion.V1 };
+            else if (cluster.IsOutsideOfKeyspaces)
+                request.Context ??= new Context { ApiVersion = APIVersion.V2 };
             return request;
         }
     }

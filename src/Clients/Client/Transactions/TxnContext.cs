@@ -28,6 +28,8 @@ internal sealed class TxnContext
 
     public KeySpace Keys => _connection.TxnKeys;
 
+    public bool IsOutsideOfKeyspaces => _connection.IsOutsideOfKeyspaces;
+
     public RegionRouter Router => _connection.TxnRouter;
 
     public RegionBatcher Shares => field ??= new RegionBatcher(Router, _connection.Environment);

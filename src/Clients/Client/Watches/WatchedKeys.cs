@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Client.Cluster;
 using TiKvActors.Protocol.Keys;
 using Row = TiKvActors.Protocol.Cdcpb.Event.Types.Row;
 
@@ -19,6 +20,18 @@ internal sealed record WatchedKeys(
             space.ToRequestStart([]),
             [(space.ToRequestStart(range.Start.Span), space.ToRequestEnd(range.End.Span))]
         );
+
+    /// <exception cref="InvalidRequestException">The client can have no keys in the range.</exception>
+    public static WatchedKeys OfTransactions(ClusterConnection cluster, KeyRange range)
+    {
+        var keys = Of(cluster.TxnKeys, range);
+        if (!cluster.IsOutsideOfKeyspaces)
+            return keys;
+        var parts = KeyspaceKeys.PartsOutside(keys.Ranges[0].Start, keys.Ranges[0].End);
+        if (parts.Count == 0)
+            throw new InvalidRequestException("all keys of the range are reserved for keyspaces");
+        return keys with { Ranges = parts };
+    }
 
     /// <summary>Returns a key or bound without the prefix. The end of the keyspace becomes empty.</summary>
     public TikvBytes UserKeyOf(ByteString key) =>

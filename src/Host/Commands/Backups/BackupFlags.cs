@@ -57,7 +57,11 @@ internal sealed class BackupFlags
         }.AcceptOnlyFromAmong("auto", "nodes", "client");
 
     public Option<string?> Keyspace { get; } =
-        new("--keyspace") { Description = "Only this keyspace (default: all)", HelpName = "NAME" };
+        new("--keyspace")
+        {
+            Description = "Only this keyspace, or .none for transactions without one (default: all)",
+            HelpName = "NAME",
+        };
 
     public Option<string?> Into { get; } =
         new("--into")

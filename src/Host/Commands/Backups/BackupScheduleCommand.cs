@@ -1,5 +1,6 @@
 using System.CommandLine;
 using TiKvActors.Backup;
+using TiKvActors.Client;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Terminal;
@@ -83,7 +84,7 @@ internal static class BackupScheduleCommand
             flags.KeyFile,
             flags.KeyVariable,
         };
-        return WithAction(common, command, async (schedules, parsed, output, cancellation) =>
+        return common.WithClient(command, async (client, parsed, output, cancellation) =>
         {
             var schedule = new BackupSchedule
             {
@@ -97,8 +98,10 @@ internal static class BackupScheduleCommand
                 KeyFile = parsed.GetValue(flags.KeyFile),
                 KeyVariable = parsed.GetValue(flags.KeyVariable),
             };
-            BackupSchedulePrinter.Print(output, [await schedules.AddAsync(schedule, cancellation)]);
+            BackupSchedulePrinter.Print(output, [await client.Admin.BackupSchedules.AddAsync(schedule, cancellation)]);
             output.Flush();
+            if (schedule.Keyspace is not null)
+                await NoKeyspaceHint.PrintAsync(client, schedule.Keyspace, KeyRange.All, output, cancellation);
             output.Message($"to see that it works, take the first backup now: tkv backup schedule run {schedule.Name}");
         });
     }

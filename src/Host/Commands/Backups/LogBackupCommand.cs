@@ -77,6 +77,8 @@ internal sealed class LogBackupCommand(CommonOptions common)
                 KeyVariable = parsed.GetValue(flags.KeyVariable),
             };
             await client.Admin.LogBackups.CreateAsync(task, cancellation);
+            if (task.Keyspace is not null)
+                await NoKeyspaceHint.PrintAsync(client, task.Keyspace, KeyRange.All, output, cancellation);
             if (!parsed.GetValue(noWait))
                 await WaitAsync(client.Admin.LogBackups, task.Name, output, cancellation);
         });

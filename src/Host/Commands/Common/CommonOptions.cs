@@ -38,7 +38,7 @@ internal sealed class CommonOptions
 
     private readonly Option<string?> _keyspace = new("--keyspace")
     {
-        Description = "Keyspace of the keys: its name or id (default: DEFAULT)",
+        Description = "Keyspace of the keys: its name or id, or .none for clients without one (default: DEFAULT)",
         HelpName = "NAME",
         Recursive = true,
     };

@@ -1,4 +1,5 @@
 using TiKvActors.Client;
+using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands.Data;
@@ -22,6 +23,8 @@ internal sealed class OtherKindHint(bool isTransactional)
         // Only this mode has both kinds.
         if (client.Admin.ApiVersion != Protocol.Kvrpcpb.APIVersion.V2)
             return;
+        if (isTransactional)
+            await NoKeyspaceHint.PrintAsync(client, keyspace: null, range, output, cancellation);
         var (kind, command) = isTransactional ? ("raw", "raw") : ("transactional", "txn");
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         deadline.CancelAfter(_timeout);

@@ -108,6 +108,8 @@ internal sealed class WatchCommand
             From = start,
         };
         var output = OpenOutput(parsed);
+        if (!options.Raw)
+            await NoKeyspaceHint.PrintAsync(client, keyspace: null, range, output, cancellation);
         var clock = await client.GetClockAsync(cancellation);
         var printer = new WatchPrinter(output, clock, options, parsed.GetValue(_progress), bytes =>
             _keys.Format(parsed, bytes.Span)

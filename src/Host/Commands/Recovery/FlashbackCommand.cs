@@ -2,6 +2,8 @@ using System.CommandLine;
 using TiKvActors.Backup;
 using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Commands.Transactions;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Host.Commands.Recovery;
 
@@ -44,6 +46,13 @@ internal static class FlashbackCommand
             );
             var undo = await client.Backups.FlashbackAsync(range.Start, range.End, timestamp, cancellation);
             output.Message($"done; --to {undo} undoes it, until garbage collection passes that time (tkv ctl gc)");
+            if (parsed.GetValue(all) && client.Admin.ApiVersion == APIVersion.V2)
+                output.Message(
+                    client.Cluster.IsOutsideOfKeyspaces
+                        ? "--all has left out the keys of all keyspaces, and raw keys"
+                        : "--all has left out other keyspaces, raw keys, "
+                            + $"and the keys of clients without a keyspace (--keyspace {KeyspaceKeys.NoKeyspace})"
+                );
             if (output.Json)
             {
                 output.JsonObject(json =>

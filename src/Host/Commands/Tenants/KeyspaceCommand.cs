@@ -46,6 +46,11 @@ internal static class KeyspaceCommand
     private static Command New(CommonOptions common)
     {
         var name = new Argument<string>("NAME") { Description = "Name of 1 to 20 letters, digits, - and _" };
+        var id = new Option<uint?>("--id")
+        {
+            Description = "Id that the keyspace had before PD was reset; it gets all data that has this id",
+            HelpName = "ID",
+        };
         var command = new Command(
             "create",
             "Create a keyspace and print its id, which is part of each of its keys\n\n"
@@ -53,10 +58,17 @@ internal static class KeyspaceCommand
         )
         {
             name,
+            id,
         };
         return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
-            Print(output, admin, [await admin.Keyspaces.CreateAsync(parsed.GetRequiredValue(name), cancellation)])
-        );
+        {
+            var created = await admin.Keyspaces.CreateWithIdAsync(
+                parsed.GetRequiredValue(name),
+                parsed.GetValue(id),
+                cancellation
+            );
+            Print(output, admin, [created]);
+        });
     }
 
     private static Command List(CommonOptions common)

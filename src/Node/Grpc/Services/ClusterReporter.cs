@@ -4,6 +4,7 @@ using Grpc.Core;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Cluster.Diagnosis;
+using TiKvActors.Placement.SafePoints;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using AkkaCluster = Akka.Cluster.Cluster;
@@ -45,7 +46,7 @@ internal sealed class ClusterReporter(ActorBridge actors, TimeProvider clock)
         ListLogBackupsResponse LogBackups,
         GetAccessResponse Access,
         Timeline Timeline,
-        string GcProblem
+        GetGCStateResponse Gc
     );
 
     /// <summary>Returns what has responded within 1.5 s. The report says what is missing.</summary>
@@ -91,7 +92,10 @@ internal sealed class ClusterReporter(ActorBridge actors, TimeProvider clock)
             report.Imports = pd.Imports;
             report.LogBackups = pd.LogBackups;
             report.Timeline = pd.Timeline;
-            report.GcProblem = pd.GcProblem;
+            report.GcProblem = pd.Gc.Problem;
+            report.ClientGcBarrier = pd.Gc.GcState.GcBarriers.FirstOrDefault(b =>
+                b.BarrierId == SafePointTable.ClientGc
+            );
             report.Limits = new()
             {
                 Policy = new() { Limits = { pd.Access.Policy?.Limits ?? [] } },
@@ -180,7 +184,7 @@ internal sealed class ClusterReporter(ActorBridge actors, TimeProvider clock)
         var askingLogBackups = AskAsync<ListLogBackupsResponse>(new ListLogBackupsRequest(), clusterId);
         var askingAccess = AskAsync<GetAccessResponse>(new GetAccessRequest(), clusterId);
         var askingTimeline = AskAsync<GetTimelineResponse>(new GetTimelineRequest(), clusterId);
-        var askingGc = AskAsync<GetGCStateResponse>(new GetGCStateRequest { ExcludeGcBarriers = true }, clusterId);
+        var askingGc = AskAsync<GetGCStateResponse>(new GetGCStateRequest(), clusterId);
         var regions = recent?.Regions
             ?? await AskAsync<CheckRegionsResponse>(new CheckRegionsRequest { WithVoterSets = true }, clusterId)
                 .ConfigureAwait(false);
@@ -219,7 +223,7 @@ internal sealed class ClusterReporter(ActorBridge actors, TimeProvider clock)
                 logBackups,
                 access,
                 timeline.Timeline,
-                gc.Problem
+                gc
             ),
             ""
         );

@@ -13,14 +13,6 @@ namespace TiKvActors.Regions.Transactions.Reads;
 /// <param name="context">The context of the request. Null: the request uses the cluster's API mode.</param>
 internal readonly struct TxnKeyValidator(Context? context, APIVersion cluster)
 {
-    // The ranges that requests of V1 may use in an API v2 cluster, in region keys.
-    private static readonly (ByteString Start, ByteString End)[] _outsideOfKeyspaces =
-    [
-        RegionRangeOf(ByteString.Empty, KeyspaceKeys.Raw.Start),
-        RegionRangeOf(KeyspaceKeys.Raw.End, KeyspaceKeys.Transactional.Start),
-        RegionRangeOf(KeyspaceKeys.Transactional.End, ByteString.Empty),
-    ];
-
     private readonly APIVersion _cluster = cluster;
     private readonly APIVersion _request = context?.ApiVersion ?? cluster;
 
@@ -94,17 +86,9 @@ internal readonly struct TxnKeyValidator(Context? context, APIVersion cluster)
     /// </summary>
     public IReadOnlyList<(ByteString Start, ByteString End)> RegionRangesOf(ByteString startKey, ByteString endKey)
     {
-        var (start, end) = RegionRangeOf(startKey, endKey);
         if (!IsV1InV2Cluster)
-            return [(start, end)];
-        var parts = new List<(ByteString, ByteString)>();
-        foreach (var own in _outsideOfKeyspaces)
-        {
-            if (KeyRanges.Overlaps(start, end, own.Start, own.End))
-                parts.Add((KeyRanges.MaxStart(start, own.Start), KeyRanges.MinEnd(end, own.End)));
-        }
-
-        return parts;
+            return [RegionRangeOf(startKey, endKey)];
+        return KeyspaceKeys.PartsOutside(startKey, endKey).ConvertAll(part => RegionRangeOf(part.Start, part.End));
     }
 
     private string? CheckPrefix(ByteString key)
