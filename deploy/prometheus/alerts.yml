@@ -79,7 +79,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The certificate of node {{ $labels.node }} expires soon."
+          summary: "The certificate or a CA of node {{ $labels.node }} expires soon."
           action: "`tkv ctl diagnose` says when. Replace its files."
 
   - name: tikv-storage

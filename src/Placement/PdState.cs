@@ -208,7 +208,7 @@ internal sealed class PdState
         On<CreateKeyspaceRequest, CreateKeyspaceResponse>(keyspaces.Create);
         On<UpdateKeyspaceStateRequest, UpdateKeyspaceStateResponse>(keyspaces.UpdateState);
 
-        _access = new AccessTable(_cluster, _keyspaces, Regions, config.SplitsKeyspaces);
+        _access = new AccessTable(_cluster, _keyspaces, Regions, _versions, config.SplitsKeyspaces);
         On<GetAccessRequest, GetAccessResponse>(_access.Get, Needs.Serving);
         On<RestoreAccessRequest, GetAccessResponse>(_access.Restore, Needs.ClusterId);
         On<ChangeAccessRequest, ChangeAccessResponse>(_access.Update);

@@ -163,3 +163,9 @@ internal sealed partial class RestoreAccessRequest : IPdRequest;
 internal sealed partial class ChangeAccessRequest : IPdRequest;
 
 internal sealed partial class ChangeAccessResponse : IPdResponse;
+
+internal sealed partial class AccessPolicy
+{
+    /// <summary>Whether a certificate must list serverAuth to be a node's.</summary>
+    public bool RequiresServerAuth => IsEnabled && NodesHaveServerAuth;
+}

@@ -17,12 +17,12 @@ internal sealed class CertificateAuthority
     /// <summary>The CA's certificate in PEM, without the private key.</summary>
     public string Pem => _certificate.ExportCertificatePem();
 
-    public static CertificateAuthority Create(string name)
+    public static CertificateAuthority Create(string name, int lastDay = 10)
     {
         using var key = NewKey();
         var request = RequestOf(name, key, isCa: true);
         return new CertificateAuthority(
-            request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-10), DateTimeOffset.UtcNow.AddDays(10))
+            request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-10), DateTimeOffset.UtcNow.AddDays(lastDay))
         );
     }
 
@@ -42,7 +42,8 @@ internal sealed class CertificateAuthority
         IEnumerable<string> hosts,
         int firstDay = -1,
         double lastDay = 1,
-        bool onlyForServers = false
+        bool onlyForServers = false,
+        bool hasUsages = true
     )
     {
         using var key = NewKey();
@@ -50,7 +51,8 @@ internal sealed class CertificateAuthority
         var usages = new OidCollection { new Oid(ForServers) };
         if (!onlyForServers)
             usages.Add(new Oid(ForClients));
-        request.CertificateExtensions.Add(new X509EnhancedKeyUsageExtension(usages, critical: false));
+        if (hasUsages)
+            request.CertificateExtensions.Add(new X509EnhancedKeyUsageExtension(usages, critical: false));
         var names = new SubjectAlternativeNameBuilder();
         foreach (var host in hosts)
         {

@@ -157,6 +157,37 @@ public sealed class ClusterVersionTests
         Assert.Equal(3u, Report(PdNode, 3).Version);
     }
 
+    [Theory]
+    [MemberData(nameof(Nodes))]
+    public void Upgraded_cluster_requires_serverAuth_once_the_last_node_has_it(string last)
+    {
+        Persist([new AccessPolicy { Version = 5, IsEnabled = true }]);
+        Assert.Equal(_nodes.Order(), Access().AwaitedNodes);
+        foreach (var node in _nodes)
+            ReportCertificate(node, serverAuth: node != last);
+        Assert.Equal([last], Access().AwaitedNodes);
+        Assert.False(Access().Policy.RequiresServerAuth);
+
+        ReportCertificate(last, serverAuth: true);
+        Assert.True(Access().Policy is { RequiresServerAuth: true, Version: 6 });
+
+        RestartPd(throughSnapshot: true);
+        ReportCertificate(last, serverAuth: false);
+        Assert.True(Access().Policy.RequiresServerAuth);
+
+        GetAccessResponse Access() => Ask<GetAccessResponse>(new GetAccessRequest());
+
+        void ReportCertificate(string node, bool serverAuth) =>
+            Ask<ClusterVersionResponse>(
+                new ReportVersionRequest
+                {
+                    Address = node,
+                    Uid = _members.Single(member => member.Address == node).Uid,
+                    ServerAuth = serverAuth,
+                }
+            );
+    }
+
     private PdState NewPd() =>
         new(
             _config,

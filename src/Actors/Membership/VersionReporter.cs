@@ -2,6 +2,7 @@ using Akka.Actor;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Network;
+using TiKvActors.Actors.Tls;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using AkkaCluster = Akka.Cluster.Cluster;
@@ -72,6 +73,8 @@ internal sealed class VersionReporter(ClusterMembership membership) : UntypedAct
             Newest = ProgramVersion.Current.Newest,
             WithNodes = _version.KeepsData,
         };
+        if (ActorTls.CertificateOf(Context.System) is { } own)
+            report.ServerAuth = PeerCertificate.HasServerAuth(own);
         Context.ActorSelection(NodePaths.Pd(Context.System, state.Pd)).Tell(report, Self);
     }
 }

@@ -25,9 +25,19 @@ internal static class CertificateExpiry
             );
     }
 
-    /// <summary>Checks the certificate that the node shows at present.</summary>
-    internal static string? OfNode(ActorSystem system) =>
-        ActorTls.CertificateOf(system) is { } own && Describe(own, TimeProvider.System.GetUtcNow()) is { } expiry
-            ? $"the node's certificate {expiry}. Replace the files of tikv.tls"
-            : null;
+    /// <summary>Checks the certificate that the node shows at present, its chain, and the CAs that it trusts.</summary>
+    internal static string? OfNode(ActorSystem system)
+    {
+        var now = TimeProvider.System.GetUtcNow();
+        var warnings = new List<string>();
+        if (ActorTls.CertificateOf(system) is { } own && Describe(own, now) is { } expiry)
+            warnings.Add($"the node's certificate {expiry}");
+        foreach (var ca in ActorTls.Of(system.Settings)?.Current.Cas ?? [])
+        {
+            if (Describe(ca, now) is { } caExpiry)
+                warnings.Add($"the CA {ca.Subject} {caExpiry}");
+        }
+
+        return warnings.Count == 0 ? null : $"{string.Join(", and ", warnings)}. Replace the files of tikv.tls";
+    }
 }

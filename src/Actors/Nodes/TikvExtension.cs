@@ -313,7 +313,7 @@ internal sealed class TikvExtension : IExtension
     {
         AkkaMetrics.Publish(metrics, system, _root);
         GatewayMetrics.Publish(metrics, () => Node, ResponseMemory);
-        metrics.Gauge("tikv.certificate.expiring", "1 if the node's certificate expires soon", () =>
+        metrics.Gauge("tikv.certificate.expiring", "1 if the node's certificate or a CA expires soon", () =>
             CertificateExpiry.OfNode(system) is null ? 0 : 1
         );
         if (!KeepsData)

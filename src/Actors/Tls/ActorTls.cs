@@ -31,6 +31,13 @@ internal sealed class ActorTls(Func<NodeCertificates> current) : Setup
 
     internal NodeCertificates Current => current();
 
+    /// <summary>Whether the access policy refuses certificates without usages. Thread-safe.</summary>
+    internal bool RequiresServerAuth
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
     /// <returns>Null if the system doesn't use <c>tikv.tls</c>.</returns>
     internal static ActorTls? Of(Settings system) => system.Setup.Get<ActorTls>().Value;
 
@@ -59,6 +66,8 @@ internal sealed class ActorTls(Func<NodeCertificates> current) : Setup
             == false
         )
             problem = "is not valid for both servers and clients";
+        else if (usages is null && Of(system.Settings) is { RequiresServerAuth: true })
+            problem = "lacks extendedKeyUsage = serverAuth, clientAuth";
         else if (host is not null && !own.MatchesHostname(host.Trim('[', ']')))
             problem = $"is not for its host {host}";
         return problem is null

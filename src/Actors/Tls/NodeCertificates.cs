@@ -10,4 +10,8 @@ internal sealed record NodeCertificates(SslStreamCertificateContext Own, X509Cha
 {
     /// <summary>Why the files that have replaced these can't be used; null if none.</summary>
     public string? RenewalProblem { get; init; }
+
+    /// <summary>The node's intermediate CAs, and the CAs that it trusts.</summary>
+    public IEnumerable<X509Certificate2> Cas =>
+        Own.IntermediateCertificates.Union(ClientPolicy?.CustomTrustStore ?? []);
 }

@@ -19,6 +19,13 @@ internal sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
         .. sent?.ChainPolicy.ExtraStore.Select(other => new X509Certificate2(other)) ?? [],
     ];
 
+    /// <summary>Returns whether a certificate lists serverAuth. To X.509, one that lists no usage has all.</summary>
+    public static bool HasServerAuth(X509Certificate2 certificate) =>
+        certificate
+            .Extensions.OfType<X509EnhancedKeyUsageExtension>()
+            .SelectMany(extension => extension.EnhancedKeyUsages.Cast<Oid>())
+            .Any(usage => usage.Value == ForServers);
+
     /// <summary>Returns why the actor protocol doesn't accept the certificate; null if it does.</summary>
     public string? ValidateAsNode(NodeCertificates node)
     {
@@ -35,7 +42,13 @@ internal sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
     /// </summary>
     /// <param name="current">Returns the node's certificates. The result is the same object until they change.</param>
     /// <param name="closed">Completes when the connection has ended.</param>
-    public async Task CloseWhenUntrustedAsync(Func<NodeCertificates> current, Action close, Task closed)
+    /// <param name="isRefused">A further condition that closes the connection.</param>
+    public async Task CloseWhenUntrustedAsync(
+        Func<NodeCertificates> current,
+        Action close,
+        Task closed,
+        Func<bool>? isRefused = null
+    )
     {
         NodeCertificates? checkedWith = null;
         var end = DateTime.MinValue;
@@ -45,7 +58,7 @@ internal sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
             if (!ReferenceEquals(node, checkedWith))
                 end = TrustedUntil(node);
             checkedWith = node;
-            if (TimeProvider.System.GetUtcNow().UtcDateTime > end)
+            if (TimeProvider.System.GetUtcNow().UtcDateTime > end || isRefused?.Invoke() == true)
             {
                 close();
                 return;

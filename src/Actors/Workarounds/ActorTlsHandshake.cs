@@ -51,10 +51,14 @@ internal sealed class ActorTlsHandshake(ActorTls tls, Address? target, ILoggingA
             var peer = new PeerCertificate(certificate, sent);
             if (peer.ValidateAsNode(_node) is { } reason)
                 return Refuse(reason);
+            var lacksServerAuth = !PeerCertificate.HasServerAuth(certificate);
+            if (lacksServerAuth && tls.RequiresServerAuth)
+                return Refuse($"its certificate ({shown.Subject}) lacks serverAuth, which access control requires");
             _ = peer.CloseWhenUntrustedAsync(
                 () => tls.Current,
                 () => _ = channel.CloseAsync(),
-                channel.CloseCompletion
+                channel.CloseCompletion,
+                isRefused: () => lacksServerAuth && tls.RequiresServerAuth
             );
             return true;
         }

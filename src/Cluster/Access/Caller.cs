@@ -5,7 +5,7 @@ namespace TiKvActors.Cluster.Access;
 /// <summary>What the certificate of a connection proves.</summary>
 internal enum CallerKind
 {
-    /// <summary>A certificate for clients only. Its grants decide.</summary>
+    /// <summary>A certificate that is not a node's. Its grants decide.</summary>
     User,
 
     /// <summary>
@@ -22,6 +22,18 @@ internal enum CallerKind
 /// <param name="Address">Null for a caller in the node's process.</param>
 internal sealed record Caller(CallerKind Kind, string Name, IPAddress? Address = null)
 {
+    /// <summary>What the certificate proves at present.</summary>
+    public CallerKind Kind
+    {
+        get => IsDemoted?.Invoke() == true ? CallerKind.User : field;
+    } = Kind;
+
+    /// <summary>
+    /// Set for a certificate without usages. Returns whether the policy makes it a user's, which can change while its
+    /// connection is open.
+    /// </summary>
+    public Func<bool>? IsDemoted { get; init; }
+
     /// <summary>The kind and the name, such as "user shop".</summary>
     public string Title =>
         Kind switch

@@ -88,6 +88,17 @@ internal static class NodeMismatchChecks
             );
     }
 
+    public static Finding? Certificates(IReadOnlyList<string> awaitedNodes) =>
+        awaitedNodes.Count == 0
+            ? null
+            : Warning(
+                CheckNames.Nodes,
+                "any certificate without extendedKeyUsage bypasses access control, "
+                    + $"because PD has not seen one with serverAuth on {List(awaitedNodes)}",
+                "run these nodes with this release, and with certificates for serverAuth and clientAuth. "
+                    + "First renew those of TiDB and actor clients (docs/operating/access.md#nodes-are-trusted)"
+            );
+
     /// <summary>
     /// Compares the settings of the nodes that keep data. Applications that only use the cluster have their own.
     /// </summary>

@@ -1,6 +1,7 @@
 using Akka.Actor;
 using Akka.Event;
 using TiKvActors.Actors.Nodes;
+using TiKvActors.Actors.Tls;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 
@@ -72,7 +73,7 @@ internal sealed class AccessPolicyUpdater(NodeAccessControl access) : UntypedAct
                 break;
             case AccessPolicy policy:
                 if (IsOwnCluster(policy.ClusterId) && !IsOlder(policy))
-                    access.Learn(policy);
+                    Learn(policy);
                 access.SaveAsync().PipeTo(Sender, success: version => new AccessPolicy { Version = version });
                 break;
             case Signal.CheckCertificate:
@@ -101,7 +102,7 @@ internal sealed class AccessPolicyUpdater(NodeAccessControl access) : UntypedAct
                 Self
             );
         else if (response.Policy is { } policy)
-            access.Learn(policy);
+            Learn(policy);
         // A partitioned PD may still answer from its memory, but it issues no timestamps.
         if (Known.IsEnabled)
             _pd.Tell(
@@ -116,6 +117,12 @@ internal sealed class AccessPolicyUpdater(NodeAccessControl access) : UntypedAct
             access.Confirm();
         // This also retries a write that has failed.
         _ = access.SaveAsync();
+    }
+
+    private void Learn(AccessPolicy policy)
+    {
+        access.Learn(policy);
+        ActorTls.Of(Context.System.Settings)?.RequiresServerAuth = policy.RequiresServerAuth;
     }
 
     private bool IsOlder(AccessPolicy policy) => policy.ClusterId == Known.ClusterId && policy.Version < Known.Version;

@@ -79,6 +79,9 @@ internal sealed class NodeAccessControl : IAsyncDisposable
     /// </summary>
     internal IndexedAccessPolicy Rules => _rules;
 
+    /// <summary>Whether a certificate without usages is a user's. That is assumed until the policy is known.</summary>
+    internal bool RequiresServerAuth => !_known.Task.IsCompleted || Rules.Policy.RequiresServerAuth;
+
     /// <summary>What is wrong with the node's access control or its audit log.</summary>
     internal IReadOnlyList<string> Warnings
     {

@@ -4,6 +4,7 @@ using Akka.Serialization;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Actors.Serialization;
+using TiKvActors.Node.Access;
 using TiKvActors.Node.Grpc;
 
 namespace TiKvActors.Node.Lifecycle;
@@ -43,7 +44,10 @@ internal sealed record NodeConfig(Config Hocon, IReadOnlyList<Setup> Setups, Cli
         if (grpc.Common.Tls is { } tls)
         {
             config = _withTls.WithFallback(config);
-            setups = setups.Concat(tls.ForActors());
+            // The actor port opens before the node's access control starts.
+            var directory = config.GetString("tikv.data-directory", "");
+            var policy = directory.Length > 0 ? new PolicyFile(directory).Read() : null;
+            setups = setups.Concat(tls.ForActors(policy is { RequiresServerAuth: true }));
         }
         else if (grpc.Enabled)
             PortSecurity.CheckPlaintext(config, grpc.Common.Host, "the client ports (tikv.grpc)");

@@ -14,11 +14,11 @@ internal sealed record TlsSettings(string CertificateFile, string KeyFile, strin
 {
     /// <summary>Returns the setups that make an actor system use the files for its actor protocol, too.</summary>
     /// <exception cref="IOException">The files cannot be used.</exception>
-    public IReadOnlyList<Setup> ForActors()
+    public IReadOnlyList<Setup> ForActors(bool requiresServerAuth)
     {
         // No log exists yet. The node reports a RenewalProblem among its warnings instead.
         var files = new TlsFiles(this, report: (_, _) => { }, TimeProvider.System);
-        var tls = new ActorTls(files.ReloadIfChanged);
+        var tls = new ActorTls(files.ReloadIfChanged) { RequiresServerAuth = requiresServerAuth };
         return [tls, tls.ForAkka];
     }
 

@@ -66,6 +66,8 @@ internal static class WebServer
                 (certificate, peer, isOfNode) =>
                 {
                     var caller = CallerIdentification.Of(certificate, isOfNode, connection.RemoteEndPoint);
+                    if (access is not null && !PeerCertificate.HasServerAuth(certificate) && isOfNode)
+                        caller = caller with { IsDemoted = () => access.RequiresServerAuth };
                     connection.Features.Set(caller);
                     connection.Features.Set(peer);
                     access?.NoteCertificate(caller, certificate);

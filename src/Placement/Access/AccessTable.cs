@@ -1,8 +1,10 @@
 using TiKvActors.Placement.Identity;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Tables;
+using TiKvActors.Placement.Versions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Pdpb;
 using Change = TiKvActors.Protocol.ChangeAccessRequest.ChangeOneofCase;
 using Privilege = TiKvActors.Protocol.Grant.Types.Privilege;
 
@@ -15,6 +17,7 @@ internal sealed class AccessTable(
     ClusterInfo cluster,
     KeyspaceTable keyspaces,
     RegionTable regions,
+    ClusterVersionTable versions,
     bool splitsKeyspaces
 )
 {
@@ -43,9 +46,21 @@ internal sealed class AccessTable(
     private static bool IsName(string name) =>
         name.Length is > 0 and <= MaxNameLength && name == name.Trim() && !name.Any(c => c == '/' || char.IsControl(c));
 
+    /// <summary>Returns the policy. Nodes poll it, so this is also where PD notices that all have serverAuth.</summary>
     public void Get(GetAccessRequest request, PdCall<GetAccessResponse> call)
     {
         var policy = Current;
+        if (policy is { IsEnabled: true, NodesHaveServerAuth: false })
+        {
+            call.Response.AwaitedNodes.AddRange(AwaitedNodes());
+            if (call.Response.AwaitedNodes.Count == 0)
+            {
+                // The smallest step, so that a newer policy that PD has lost in a reset still replaces this one.
+                policy = new AccessPolicy(policy) { NodesHaveServerAuth = true, Version = policy.Version + 1 };
+                call.Events.Add(policy);
+            }
+        }
+
         if (!request.HasKnownVersion || request.KnownVersion != policy.Version)
             call.Response.Policy = policy;
         call.Response.Sizes.Add(_sizes.Of(policy, call.Now));
@@ -73,6 +88,13 @@ internal sealed class AccessTable(
         if ((problem ?? CheckUsable(next, request.RequestedBy)) is { } reason)
         {
             call.FailInvalid(reason);
+            return;
+        }
+
+        if (next.IsEnabled && !Current.IsEnabled && versions.FindUnreported() is { } member)
+        {
+            // Clients retry after this error.
+            call.Fail(ErrorType.NotBootstrapped, $"node {member.Address} has not reported its certificate yet");
             return;
         }
 
@@ -142,8 +164,29 @@ internal sealed class AccessTable(
     private string? Switch(AccessPolicy policy, bool isEnabled)
     {
         policy.IsEnabled = isEnabled;
-        return isEnabled && MixesKeyspaces ? $"access control {NeedsOwnRegions}" : null;
+        if (!isEnabled)
+        {
+            policy.NodesHaveServerAuth = false;
+            return null;
+        }
+
+        if (MixesKeyspaces)
+            return $"access control {NeedsOwnRegions}";
+        var lacking = versions
+            .LastReports()
+            .Where(node => node.Report is { HasServerAuth: true, ServerAuth: false })
+            .Select(node => node.Address)
+            .ToList();
+        if (lacking.Count > 0)
+            return $"access control would cut off {string.Join(", ", lacking)}: "
+                + "first give each node a certificate with extendedKeyUsage = serverAuth, clientAuth";
+        policy.NodesHaveServerAuth |= !AwaitedNodes().Any();
+        return null;
     }
+
+    /// <summary>Returns the nodes whose certificates lack serverAuth, or are unknown.</summary>
+    private IEnumerable<string> AwaitedNodes() =>
+        versions.LastReports().Where(node => node.Report is not { ServerAuth: true }).Select(node => node.Address);
 
     private string? SetLimit(AccessPolicy policy, KeyspaceLimit change)
     {

@@ -53,6 +53,16 @@ internal sealed class ClusterVersionTable(
     public void Hold(HoldClusterVersionRequest request, PdCall<ClusterVersionResponse> call) =>
         Decide(request.IsHeld, clusterMembers(), call);
 
+    /// <summary>Returns the last report of each node of the cluster; null if it has sent none to this PD.</summary>
+    public IEnumerable<(string Address, ReportVersionRequest? Report)> LastReports() =>
+        ListNodes(clusterMembers()).Select(node => (node.Address, _reports.GetValueOrDefault(node.Address)));
+
+    /// <summary>Returns a running member whose first report is still to come; null if none.</summary>
+    public ClusterMember? FindUnreported() =>
+        clusterMembers()
+            .Where(member => member is { Status: "Up", Unreachable: false })
+            .FirstOrDefault(member => !_reports.TryGetValue(member.Address, out var report) || !IsFrom(report, member));
+
     private void Decide(bool isHeld, IReadOnlyList<ClusterMember> members, PdCall<ClusterVersionResponse> call)
     {
         var nodes = ListNodes(members);

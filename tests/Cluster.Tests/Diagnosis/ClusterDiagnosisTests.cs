@@ -323,6 +323,17 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void Nodes_without_serverAuth_are_named()
+    {
+        _report.Limits = new() { Policy = new(), AwaitedNodes = { "a:1", "b:1" } };
+        Assert.Contains(
+            "serverAuth on a:1 and b:1",
+            Single(Severity.Warning, "nodes").Problem,
+            StringComparison.Ordinal
+        );
+    }
+
+    [Fact]
     public void Other_warning_of_PD_is_passed_on()
     {
         _report.Replication.Warnings.Add("something new");

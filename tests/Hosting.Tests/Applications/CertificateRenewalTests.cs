@@ -8,6 +8,7 @@ using Akka.Remote.Transport.DotNetty;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 
 namespace TiKvActors.Hosting.Tests.Applications;
 
@@ -121,6 +122,67 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
         Assert.Equal("value", await second.Client.Raw.GetStringAsync("key"));
     }
 
+    [Fact]
+    public async Task Access_control_makes_a_user_of_a_certificate_without_usages_on_all_ports()
+    {
+        var certificate = _root.Certificate("outsider", ["127.0.0.1"], hasUsages: false);
+        using var outsider = await ConnectOutsiderAsync(certificate);
+        var disconnection = DisconnectionOf(outsider);
+        var options = new TikvClientOptions { Tls = Issue(_root, "app", hasUsages: false) };
+        await using var app = new TikvClient($"127.0.0.1:{Ports.Pd + _application.PortOffset}", options);
+        await app.Raw.PutAsync("key", "value");
+        var access = _first.Client.Admin.Access;
+        await access.GrantAsync(new UserGrant("root", Privilege.Admin));
+        await access.GrantAsync(new UserGrant("app", Privilege.Read, "DEFAULT"));
+
+        Issue(_root, "first", hasUsages: false);
+        await IsRefusedAsync($"would cut off {Address}");
+        Issue(_root, "first");
+        await IsRefusedAsync("would lock you out");
+        await access.SetEnabledAsync(true);
+
+        await Assert.ThrowsAsync<PermissionDeniedException>(() => app.Raw.PutAsync("key", "other"));
+        Assert.Equal("value", await app.Raw.GetStringAsync("key"));
+        await disconnection;
+        var warnings = Inbox.Create(_first.System);
+        _first.System.EventStream.Subscribe(warnings.Receiver, typeof(global::Akka.Event.Warning));
+        using var socket = new TcpClient("127.0.0.1", Ports.Node + _application.PortOffset);
+        await using var tls = new SslStream(socket.GetStream(), false, (_, shown, _, _) =>
+            shown?.Subject == "CN=first"
+        );
+        // Whether the client notices a refusal in the handshake depends on the version of TLS.
+        await Record.ExceptionAsync(() => tls.AuthenticateAsClientAsync("127.0.0.1", [certificate], false));
+        await Task.Run(() =>
+            warnings.ReceiveWhere(w => $"{w}".Contains("(CN=outsider) lacks serverAuth"), TestApplication.Timeout)
+        );
+
+        Task IsRefusedAsync(string reason) =>
+            Eventually.TrueAsync(
+                async () =>
+                {
+                    var refusal = await Assert.ThrowsAsync<ServerErrorException>(() =>
+                        app.Admin.Access.SetEnabledAsync(true)
+                    );
+                    return refusal.Message.Contains(reason);
+                },
+                $"PD says that access control {reason}"
+            );
+    }
+
+    [Fact]
+    public async Task Diagnosis_names_a_CA_that_expires_soon()
+    {
+        Trust(_root, CertificateAuthority.Create("Aging", lastDay: 1));
+
+        await Eventually.TrueAsync(
+            async () =>
+                $"{(await _first.Client.Admin.Monitoring.GetReportAsync()).Findings}".Contains(
+                    "CA CN=Aging expires at"
+                ),
+            "the diagnosis names the CA"
+        );
+    }
+
     private static async Task FailsAsync(string cause, Func<Task> call) =>
         Assert.Contains(cause, (await Assert.ThrowsAsync<ConnectionFailedException>(call)).Message);
 
@@ -196,9 +258,14 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
     private void Trust(params CertificateAuthority[] roots) =>
         File.WriteAllLines(_files.File("ca.pem"), roots.Select(root => root.Pem));
 
-    private TikvTlsOptions Issue(CertificateAuthority signer, string name, TimeSpan? life = null)
+    private TikvTlsOptions Issue(CertificateAuthority signer, string name, TimeSpan? life = null, bool hasUsages = true)
     {
-        using var certificate = signer.Certificate(name, ["127.0.0.1"], lastDay: life?.TotalDays ?? 1);
+        using var certificate = signer.Certificate(
+            name,
+            ["127.0.0.1"],
+            lastDay: life?.TotalDays ?? 1,
+            hasUsages: hasUsages
+        );
         using var key = certificate.GetECDsaPrivateKey()!;
         var tls = new TikvTlsOptions
         {

@@ -23,8 +23,10 @@ internal sealed class AccessPolicyPublisher(ActorBridge actors)
                 StatusCode.FailedPrecondition,
                 "access control needs TLS (tikv.tls): certificates name the users"
             );
-        request.RequestedBy = caller.Kind == CallerKind.User ? caller.Name : "";
-        if (request.Enable && caller is { Kind: CallerKind.User, Name: "" })
+        // Access control makes a user of a certificate without usages.
+        var isUser = caller.Kind == CallerKind.User || (request.Enable && caller.IsDemoted is not null);
+        request.RequestedBy = isUser ? caller.Name : "";
+        if (request.Enable && isUser && caller.Name.Length == 0)
             throw RpcErrors.Of(
                 StatusCode.FailedPrecondition,
                 "this would lock you out: your certificate needs exactly one common name"

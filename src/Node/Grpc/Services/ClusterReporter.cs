@@ -96,6 +96,7 @@ internal sealed class ClusterReporter(ActorBridge actors, TimeProvider clock)
             {
                 Policy = new() { Limits = { pd.Access.Policy?.Limits ?? [] } },
                 Sizes = { pd.Access.Sizes },
+                AwaitedNodes = { pd.Access.AwaitedNodes },
             };
             report.Stores.AddRange(WithoutTombstones(pd));
         }
