@@ -93,6 +93,22 @@ public sealed class AccessTests
         Assert.Equal(newer, Policy);
     }
 
+    [Fact]
+    public void Restore_of_grants_is_atomic_and_repeatable_and_replaces_none()
+    {
+        var saved = new AccessPolicy { IsEnabled = true, Grants = { GrantOf("ada", Privilege.Admin) } };
+        var invalid = new AccessPolicy(saved) { Grants = { GrantOf("eve", Privilege.Read, "absent") } };
+        Assert.Contains("no keyspace", Change(new() { Restore = invalid }));
+        Assert.Empty(Policy.Grants);
+
+        Assert.Null(Change(new() { Restore = saved, RequestedBy = "bob" }));
+        Assert.Null(Change(new() { Restore = saved, RequestedBy = "bob" }));
+        Assert.Contains("has grants already", Change(new() { Restore = saved, RequestedBy = "ada" }));
+
+        Assert.Equal([GrantOf("ada", Privilege.Admin), GrantOf("bob", Privilege.Admin)], Policy.Grants);
+        Assert.True(Policy.RequiresServerAuth);
+    }
+
     private static Grant GrantOf(string user, Privilege privilege, string keyspace = "") =>
         new()
         {

@@ -131,6 +131,12 @@ public sealed record RestoreOptions : TransferOptions
     public bool WithSettings { get; init; }
 
     /// <summary>
+    /// Omits the grants from the restore of a whole cluster, so that access control stays off. A cluster without TLS
+    /// needs this for a backup that was taken with access control on.
+    /// </summary>
+    public bool SkipGrants { get; init; }
+
+    /// <summary>
     /// Takes the transactional keys as they were at this timestamp, from a log and the newest full backup before it.
     /// <see cref="ulong.MaxValue"/> is the end of the log. <see cref="Name"/> may then name the log or the full backup.
     /// </summary>

@@ -83,6 +83,7 @@ internal sealed class AccessTable(
             Change.RemoveUser => RemoveUser(next, request.RemoveUser),
             Change.Enable => Switch(next, request.Enable),
             Change.Limit => SetLimit(next, request.Limit),
+            Change.Restore => RestoreGrants(next, request.Restore, request.RequestedBy),
             _ => "the request names no change",
         };
         if ((problem ?? CheckUsable(next, request.RequestedBy)) is { } reason)
@@ -121,13 +122,29 @@ internal sealed class AccessTable(
             : "while access control is on, at least one user needs the grant admin";
     }
 
-    private string? Add(AccessPolicy policy, Grant given)
+    private string? RestoreGrants(AccessPolicy policy, AccessPolicy saved, string requestedBy)
     {
-        var grant = given.Clone();
-        if (Complete(grant) is { } reason)
+        var grants = saved.Grants.ToList();
+        if (saved.IsEnabled && requestedBy.Length > 0)
+            grants.Add(new Grant { User = requestedBy, Privilege = Privilege.Admin });
+        policy.Grants.Clear();
+        if ((Add(policy, grants) ?? Switch(policy, saved.IsEnabled)) is { } reason)
             return reason;
+        var isRetry = policy.Equals(Current);
+        return Current.Grants.Count == 0 || isRetry ? null : "the cluster has grants already";
+    }
+
+    private string? Add(AccessPolicy policy, params IEnumerable<Grant> given)
+    {
+        var grants = given.Select(grant => grant.Clone()).ToList();
+        foreach (var grant in grants)
+        {
+            if (Complete(grant) is { } reason)
+                return reason;
+        }
+
         var all = policy
-            .Grants.Append(grant)
+            .Grants.Concat(grants)
             .Distinct()
             .OrderBy(g => g.User, StringComparer.Ordinal)
             .ThenBy(g => g.Privilege)

@@ -81,6 +81,7 @@ internal sealed class BackupScheduler(
                 {
                     Spec = spec,
                     AddedAt = call.Wall,
+                    IsPaused = request.IsPaused,
                     NextAt = NextTime(spec.Cron, call.Wall),
                 },
                 call

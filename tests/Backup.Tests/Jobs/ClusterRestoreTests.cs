@@ -72,6 +72,21 @@ public sealed class ClusterRestoreTests : BackupTestBase
         Assert.Equal(backup.Sections, (await target.Client.Backups.CreateAsync(Location)).Sections);
     }
 
+    [Fact]
+    public async Task Backup_without_policies_is_restored_with_a_warning()
+    {
+        await using var cluster = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
+        var backup = await cluster.Client.Backups.CreateAsync(Location);
+        var (manifest, content) = await Location.FilesOf(backup.Name, key: null).ReadCompleteAsync(default);
+        await Location
+            .FilesOf("old", key: null)
+            .WriteManifestAsync(manifest.Summary, content with { Policies = null }, default);
+
+        var (_, messages) = await cluster.RunAsync(0, "restore", $"{Location}", "old");
+
+        Assert.Contains("Set them again: access control is off", messages);
+    }
+
     [Theory]
     [InlineData("v1", KeyKinds.Raw)]
     [InlineData("v1", KeyKinds.Transactional)]

@@ -40,12 +40,17 @@ public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
     public static ByteString Key(char mode, byte keyspace, string key = "") =>
         ByteString.CopyFrom([(byte)mode, 0, 0, keyspace, .. ByteString.CopyFromUtf8(key)]);
 
+    /// <summary>Starts a cluster that has TLS, but no keyspaces or grants.</summary>
+    public static async Task<SecuredCluster> StartEmptyAsync()
+    {
+        var cluster = new SecuredCluster();
+        await cluster.StartPlaygroundAsync();
+        return cluster;
+    }
+
     public async Task InitializeAsync()
     {
-        Playground = await PlaygroundProcess.StartAsync(
-            $"--tls --data \"{_directory.Path}\" --set tikv.management.data=write {_arguments}",
-            environment: _environment
-        );
+        await StartPlaygroundAsync();
         Client("admin");
         string[] commands =
         [
@@ -137,6 +142,12 @@ public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
     }
 
     ValueTask IAsyncDisposable.DisposeAsync() => new(DisposeAsync());
+
+    private async Task StartPlaygroundAsync() =>
+        Playground = await PlaygroundProcess.StartAsync(
+            $"--tls --data \"{_directory.Path}\" --set tikv.management.data=write {_arguments}",
+            environment: _environment
+        );
 
     private Uri UrlOf(int port) => new($"https://127.0.0.1:{port + Playground.PortOffset}");
 

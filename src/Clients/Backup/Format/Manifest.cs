@@ -64,6 +64,10 @@ internal sealed record ManifestContent(
     /// <summary>Whether the cluster's default placement rule was removed.</summary>
     public bool LacksDefaultRule { get; init; }
 
+    /// <summary>Null unless the backup is of the whole cluster, and newer than release 1.0.0-rc.1.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public SavedPolicies? Policies { get; init; }
+
     /// <summary>The data files of a log's segment, whose sections have no parts. Null in a full backup.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public IReadOnlyList<DataFile>? LogFiles { get; init; }
@@ -71,6 +75,8 @@ internal sealed record ManifestContent(
     public IEnumerable<DataFile> AllFiles() =>
         Sections.SelectMany(section => section.Parts).Select(part => part.File).OfType<DataFile>();
 }
+
+internal sealed record SavedPolicies(AccessPolicy Access, IReadOnlyList<BackupScheduleSpec> Schedules);
 
 internal sealed record SavedKeyspace(uint Id, string Name, KeyspaceState State);
 

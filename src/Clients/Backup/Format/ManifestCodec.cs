@@ -35,6 +35,8 @@ internal static class ManifestCodec
             ),
             new AsText<PlacementRule>(JsonFormatter.Default.Format, PlacementRule.Parser.ParseJson),
             new AsText<RuleGroup>(JsonFormatter.Default.Format, RuleGroup.Parser.ParseJson),
+            new AsText<AccessPolicy>(JsonFormatter.Default.Format, AccessPolicy.Parser.ParseJson),
+            new AsText<BackupScheduleSpec>(JsonFormatter.Default.Format, BackupScheduleSpec.Parser.ParseJson),
             new AsText<Timeline>(
                 t => t.ToByteString().ToBase64(),
                 text => Timeline.Parser.ParseFrom(ByteString.FromBase64(text))

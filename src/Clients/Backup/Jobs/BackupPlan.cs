@@ -28,6 +28,8 @@ internal static class BackupPlan
         await cluster.Connection.LearnKeyKindAsync(cluster.Start("asking for the kind of keys", cancellation));
         var hasKeyspaces = cluster.ApiVersion == APIVersion.V2;
         var only = options.Keyspace ?? (hasKeyspaces && HasRange(options) ? DefaultKeyspace : null);
+        // The policies come before the keyspaces, so that the backup has all keyspaces that they name.
+        var policies = IsOfCluster(ScopeOf(only, options)) ? await ReadPoliciesAsync(cluster, cancellation) : null;
         var keyspaces = (hasKeyspaces ? await cluster.Admin.Keyspaces.ListAsync(cancellation) : [])
             .Where(k => only is null || k.Name == only)
             .Select(k => new SavedKeyspace(k.Id, k.Name, k.State))
@@ -58,6 +60,7 @@ internal static class BackupPlan
             {
                 RuleGroups = await cluster.Admin.Rules.ListGroupsAsync(cancellation),
                 LacksDefaultRule = rules.All(rule => rule.Status.Rule.Name != Protocol.PlacementRule.DefaultId),
+                Policies = policies,
             }
         );
     }
@@ -88,6 +91,33 @@ internal static class BackupPlan
     }
 
     public static bool HasRange(BackupOptions options) => !options.Start.IsEmpty || !options.End.IsEmpty;
+
+    /// <summary>Returns whether a scope is the whole cluster, with one kind of keys or both.</summary>
+    public static bool IsOfCluster(string scope) =>
+        scope is "the cluster" or "raw keys of the cluster" or "transactional keys of the cluster";
+
+    public static async Task<SavedPolicies> ReadPoliciesAsync(BulkClient cluster, CancellationToken cancellation)
+    {
+        var access = await cluster.AskPdAsync<GetAccessResponse>(
+            "listing the grants",
+            () => new GetAccessRequest(),
+            cancellation
+        );
+        var schedules = await cluster.AskPdAsync<ListBackupSchedulesResponse>(
+            "listing the backup schedules",
+            () => new ListBackupSchedulesRequest(),
+            cancellation
+        );
+        return new SavedPolicies(
+            new AccessPolicy
+            {
+                IsEnabled = access.Policy.IsEnabled,
+                Grants = { access.Policy.Grants },
+                Limits = { access.Policy.Limits },
+            },
+            [.. schedules.Schedules.Select(status => status.Record.Spec)]
+        );
+    }
 
     private static IEnumerable<RowRange> RangesOf(BulkClient cluster, SavedKeyspace keyspace, BackupOptions options) =>
         new[] { KeyKind.Raw, KeyKind.Transactional }.Select(kind =>

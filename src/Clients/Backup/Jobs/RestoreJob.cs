@@ -111,6 +111,7 @@ internal sealed class RestoreJob
         var source = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\n', names))));
         var existing = _sections.Select(s => FindPlaceOf(s.Range)).OfType<RowRange>().ToList();
         var resumed = await job.CheckTargetAsync(source, existing, cancellation);
+        var policies = await PolicyRestore.PrepareAsync(_cluster, _manifest, _options, cancellation);
         using var workers = new BackupWorkerPool(_cluster, _options.Route, _options.OnNotice);
         await workers.ProbeForReadingAsync(_files, parts.Select(part => part.File), cancellation);
         await workers.VerifyAsync(
@@ -127,6 +128,9 @@ internal sealed class RestoreJob
             cancellation
         );
         await CreateKeyspacesAsync(cancellation);
+        // Access control is on before the first key can be read.
+        if (policies is not null)
+            await policies.RunAsync(cancellation);
         if (_options.WithSettings)
             await RestoreSettingsAsync(cancellation);
         var plan = new ImportPlan(

@@ -45,10 +45,15 @@ internal sealed class BackupCommand
         {
             Description = "Also restore PD's changed settings and the placement rules",
         };
+        var skipGrants = new Option<bool>("--skip-grants")
+        {
+            Description = "Don't restore the grants, so that access control stays off",
+        };
         var command = new Command(
             "restore",
             "Restore a backup into empty keyspaces or ranges\n\n"
                 + "Missing keyspaces are created. The ranges refuse requests until all keys are written and verified. "
+                + "A cluster without grants also gets a whole cluster's grants, limits and (paused) backup schedules. "
                 + "After an interruption, the same command resumes; 'tkv ctl import abort' undoes it.\n\n"
                 + "Example: tkv restore ./backups --keyspace shop --into shop-copy\n"
                 + "Example: tkv restore ./backups --keyspace shop --into shop-copy --to 2026-12-28T09:29:59Z"
@@ -62,6 +67,7 @@ internal sealed class BackupCommand
             _flags.Into,
             _flags.Only,
             settings,
+            skipGrants,
             _flags.Via,
             _flags.Rate,
             _flags.KeyFile,
@@ -72,6 +78,7 @@ internal sealed class BackupCommand
             var options = _flags.ReadRestoreOptions(parsed, display) with
             {
                 WithSettings = parsed.GetValue(settings),
+                SkipGrants = parsed.GetValue(skipGrants),
                 Route = _flags.ReadRoute(parsed),
             };
             await using var client = await _common.ConnectAsync(parsed, cancellation);

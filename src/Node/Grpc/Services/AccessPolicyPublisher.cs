@@ -18,15 +18,16 @@ internal sealed class AccessPolicyPublisher(ActorBridge actors)
     public async Task<ChangeAccessResponse> MakeAsync(ChangeAccessRequest request, ServerCallContext context)
     {
         var caller = CallerIdentification.Of(context.GetHttpContext());
-        if (request.Enable && caller.Kind == CallerKind.Anonymous)
+        var enables = request.Enable || request.Restore is { IsEnabled: true };
+        if (enables && caller.Kind == CallerKind.Anonymous)
             throw RpcErrors.Of(
                 StatusCode.FailedPrecondition,
                 "access control needs TLS (tikv.tls): certificates name the users"
             );
         // Access control makes a user of a certificate without usages.
-        var isUser = caller.Kind == CallerKind.User || (request.Enable && caller.IsDemoted is not null);
+        var isUser = caller.Kind == CallerKind.User || (enables && caller.IsDemoted is not null);
         request.RequestedBy = isUser ? caller.Name : "";
-        if (request.Enable && isUser && caller.Name.Length == 0)
+        if (enables && isUser && caller.Name.Length == 0)
             throw RpcErrors.Of(
                 StatusCode.FailedPrecondition,
                 "this would lock you out: your certificate needs exactly one common name"
