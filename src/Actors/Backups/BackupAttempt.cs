@@ -10,7 +10,9 @@ namespace TiKvActors.Actors.Backups;
 /// </summary>
 internal sealed class BackupAttempt(IBackupClient client, StartBackup order, CancellationToken cancellationToken)
 {
-    private string? _deletionError;
+    public const string NotShared = "the PD nodes don't share the schedule's directory or key";
+
+    private string? _warning;
 
     /// <returns>The outcome for <see cref="BackupEnded"/>.</returns>
     public async Task<BackupRun> RunAsync(Action<BackupRunProgress> report)
@@ -24,18 +26,27 @@ internal sealed class BackupAttempt(IBackupClient client, StartBackup order, Can
                 return new BackupRun { Error = $"a backup of another history has the name {order.Name} already" };
         }
 
+        // The members or their mounts may have changed. A backup on one node is still better than none.
+        var unshared = await client.ProbeAsync(order.Spec, cancellationToken).ConfigureAwait(false);
+        if (unshared is not null)
+            _warning = $"{NotShared} ({unshared})";
+
         // Abandoned backups go first, because they may be what fills the disk.
         await DeleteAsync(order.Series.Abandoned(Names(b => !b.IsComplete && !b.IsDamaged), order.Name))
             .ConfigureAwait(false);
         // PD may have moved after the backup was complete, and before it learned of that.
         var backup = stored.FirstOrDefault(b => b.IsComplete && b.Name == order.Name)
             ?? await client.CreateAsync(order.Spec, order.Name, report, cancellationToken).ConfigureAwait(false);
+        var loss = await client.CheckFilesAsync(order.Spec, order.Name, cancellationToken).ConfigureAwait(false);
+        if (loss is not null)
+            return new BackupRun { Error = loss };
+
         // An unfinished restore may need an older backup. So a backup without the restore's keys only replaces other
         // such backups.
-        var whole = Names(b => b.IsComplete && !b.OmitsImports);
-        var expired = backup.OmitsImports
-            ? order.Series.Expired(Names(b => b.IsComplete && b.OmitsImports), [], order.Name)
-            : order.Series.Expired(whole, Names(b => b.IsDamaged || b.OmitsImports), order.Name);
+        var alike = Names(b => b.IsComplete && b.OmitsImports == backup.OmitsImports);
+        var replaced = backup.OmitsImports ? alike : Names(b => b.IsComplete || b.IsDamaged || b.OmitsImports);
+        var kept = await FindKeptAsync(alike).ConfigureAwait(false);
+        var expired = order.Series.Expired(kept, [.. replaced.Except(kept)], order.Name);
         await DeleteAsync(expired).ConfigureAwait(false);
         return new BackupRun
         {
@@ -43,10 +54,28 @@ internal sealed class BackupAttempt(IBackupClient client, StartBackup order, Can
             Keys = backup.Keys,
             Bytes = backup.Bytes,
             StoredBytes = backup.StoredBytes,
-            Error = _deletionError ?? "",
+            Error = _warning ?? "",
         };
 
         string[] Names(Func<StoredBackup, bool> which) => [.. stored.Where(which).Select(b => b.Name)];
+    }
+
+    /// <summary>Returns the earlier backups that count as kept: the newest ones whose files are all there.</summary>
+    private async Task<List<string>> FindKeptAsync(string[] complete)
+    {
+        var kept = new List<string>();
+        foreach (var name in order.Series.Before(order.Name, complete).Reverse())
+        {
+            if (kept.Count + 1 >= order.Spec.KeepCount)
+                break;
+            var loss = await client.CheckFilesAsync(order.Spec, name, cancellationToken).ConfigureAwait(false);
+            if (loss is null)
+                kept.Add(name);
+            else
+                _warning ??= $"the old backup {name} doesn't count as kept: {loss}";
+        }
+
+        return kept;
     }
 
     private Task<IReadOnlyList<string>> FindDivergedAsync() =>
@@ -67,7 +96,7 @@ internal sealed class BackupAttempt(IBackupClient client, StartBackup order, Can
             }
             catch (Exception e) when (!cancellationToken.IsCancellationRequested)
             {
-                _deletionError ??= $"the old backup {name} was not deleted: {e.Message}";
+                _warning ??= $"the old backup {name} was not deleted: {e.Message}";
             }
         }
     }

@@ -140,7 +140,7 @@ internal sealed class BackupRunner : UntypedActor
         else if (!wasStopped)
             _log.BackupFailed(name, outcome.Error);
         if (outcome is { IsComplete: true, Error.Length: > 0 })
-            _log.OldBackupsRemain(name, outcome.Error);
+            _log.BackupHasWarning(name, outcome.Error);
         Context.Parent.Tell(ended);
     }
 

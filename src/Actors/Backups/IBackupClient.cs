@@ -27,6 +27,12 @@ internal interface IBackupClient
 
     Task<LocationChecked> CheckAsync(CheckLocation order, CancellationToken cancellationToken);
 
+    /// <summary>Returns why the PD nodes don't share a schedule's directory or key; null if none objects.</summary>
+    Task<string?> ProbeAsync(BackupScheduleSpec spec, CancellationToken cancellationToken);
+
+    /// <summary>Returns why the files of a complete backup can't all be found; null if they are there.</summary>
+    Task<string?> CheckFilesAsync(BackupScheduleSpec spec, string name, CancellationToken cancellationToken);
+
     /// <summary>Takes a backup, or resumes the unfinished one of this name.</summary>
     Task<StoredBackup> CreateAsync(
         BackupScheduleSpec spec,

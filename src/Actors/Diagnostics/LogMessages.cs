@@ -456,7 +456,7 @@ internal static class LogMessages
         log.Warning("TKA462 An attempt at the scheduled backup {Backup} failed: {Reason}", name, reason);
 
     /// <remarks>See docs/operating/backup-schedules.md#when-something-goes-wrong.</remarks>
-    public static void OldBackupsRemain(this ILoggingAdapter log, string name, string reason) =>
+    public static void BackupHasWarning(this ILoggingAdapter log, string name, string reason) =>
         log.Warning("TKA463 The scheduled backup {Backup} is complete, but {Reason}", name, reason);
 
     public static void ImportFinished(this ILoggingAdapter log, ulong id, string state) =>

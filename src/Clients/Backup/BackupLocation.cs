@@ -184,7 +184,7 @@ public sealed class BackupLocation : IDisposable
 
     internal BackupFiles FilesOf(string name, BackupKey? key)
     {
-        if (BackupFiles.IsName(name))
+        if (BackupFiles.IsName(name) || BackupFiles.IsProbeName(name))
             return new(_storage, name, key) { Location = _address };
         if (name.Contains(LogFiles.BranchSuffix, StringComparison.Ordinal))
             throw new InvalidRequestException(

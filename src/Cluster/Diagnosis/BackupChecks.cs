@@ -57,8 +57,8 @@ internal static class BackupChecks
             ),
             { LastGood.Error.Length: > 0 } => Warning(
                     CheckNames.Backups,
-                    $"backup schedule {name} cannot delete its old backups",
-                    "allow the PD nodes to delete in its location. They try again with the next backup"
+                    $"backup schedule {name} has a problem in its location",
+                    "all PD nodes must share the location, and be able to delete there. The next backup checks again"
                 )
                 .Quoting(schedule.LastGood.Error),
             _ => null,

@@ -183,16 +183,14 @@ internal sealed class ClientPorts : IAsyncDisposable
         Actors = actors;
         var hasStore = actors.Node.Settings.StoreEnabled;
         var isServer = actors.Node.KeepsData;
+        var worker = new BackupWorkerService(actors, _client, new BackupAccessAudit(_access.Audit));
+        var backups = new GrpcService(BackupWorker.Descriptor, binder => BackupWorker.BindService(binder, worker));
         if (hasStore)
         {
-            var worker = new BackupWorkerService(actors, _client, new BackupAccessAudit(_access.Audit));
             _store = await ListenAsync(
                     _settings.StorePort,
                     "tikv.grpc.port",
-                    [
-                        .. StoreServices(actors, _access),
-                        new(BackupWorker.Descriptor, binder => BackupWorker.BindService(binder, worker)),
-                    ],
+                    [.. StoreServices(actors, _access), backups],
                     _ => Task.FromResult(actors is { ClosedReason: null, Node.HealthFeedback: not null }),
                     endpoints: null
                 )
@@ -222,7 +220,7 @@ internal sealed class ClientPorts : IAsyncDisposable
         GrpcService[] services =
         [
             new(Administration.Descriptor, binder => Administration.BindService(binder, administration)),
-            .. isServer ? PdServices(actors) : [],
+            .. isServer ? PdServices(actors).Append(backups) : [],
         ];
         var pd = await ListenAsync(
                 _settings.PdPort,

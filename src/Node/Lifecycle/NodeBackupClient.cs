@@ -12,7 +12,8 @@ namespace TiKvActors.Node.Lifecycle;
 /// Calls the backup library for PD. Each call opens what it needs, so an idle node has no client and doesn't load the
 /// library, and each attempt reads the key and the credentials again. Thread-safe.
 /// </summary>
-internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupClient
+/// <param name="address">Returns host:port of the node's actor protocol.</param>
+internal sealed class NodeBackupClient(Func<TikvClient> createClient, Func<string> address) : IBackupClient
 {
     public async Task<IReadOnlyList<StoredBackup>> ListAsync(string location, CancellationToken cancellationToken)
     {
@@ -53,6 +54,41 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupC
             Missing = { order.Expected.Except(good) },
         };
         return new LocationChecked(order.Location, folders, status);
+    }
+
+    public async Task<string?> ProbeAsync(BackupScheduleSpec spec, CancellationToken cancellationToken)
+    {
+        if (!Path.IsPathFullyQualified(spec.Location))
+            return null;
+        var client = createClient();
+        await using (client.ConfigureAwait(false))
+            return await BulkClient
+                .RunAsync(
+                    client,
+                    cluster => new SharedLocationProbe(cluster, spec).RunAsync(address(), cancellationToken),
+                    cancellationToken
+                )
+                .ConfigureAwait(false);
+    }
+
+    public async Task<string?> CheckFilesAsync(
+        BackupScheduleSpec spec,
+        string name,
+        CancellationToken cancellationToken
+    )
+    {
+        using var location = BackupLocation.Open(spec.Location);
+        var files = location.FilesOf(name, BackupKey.FromSource(spec.KeyFile, spec.KeyVariable));
+        try
+        {
+            var (_, content) = await files.ReadCompleteAsync(cancellationToken).ConfigureAwait(false);
+            var lost = await files.FindLostFileAsync(content, cancellationToken).ConfigureAwait(false);
+            return lost is null ? null : $"{lost} is missing or has the wrong size";
+        }
+        catch (BackupException e)
+        {
+            return e.Message;
+        }
     }
 
     public async Task<StoredBackup> CreateAsync(

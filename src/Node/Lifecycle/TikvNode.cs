@@ -162,7 +162,9 @@ internal sealed class TikvNode : IAsyncDisposable
     private TikvExtension StartActors()
     {
         if (_config.Ports.Enabled)
-            BackupClientExtension.Get(_system).Client = new NodeBackupClient(CreateClient);
+            BackupClientExtension.Get(_system).Client = new NodeBackupClient(CreateClient, () =>
+                Tikv.Get(_system).Address
+            );
         // An Akka extension starts at its first Get.
         var actors = Tikv.Get(_system);
 

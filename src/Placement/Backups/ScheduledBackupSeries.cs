@@ -39,7 +39,8 @@ internal sealed class ScheduledBackupSeries(ulong clusterId, BackupScheduleSpec 
                 .Where(name => TimeOf(current) - TimeOf(name) > spec.KeepMillis);
     }
 
-    private IEnumerable<string> Before(string current, IEnumerable<string> names) =>
+    /// <summary>Returns the schedule's own backups before the current one, oldest first.</summary>
+    public IEnumerable<string> Before(string current, IEnumerable<string> names) =>
         names.Where(name => TimeOf(name) < TimeOf(current)).Order(StringComparer.Ordinal);
 
     /// <returns>Null if the backup is not one of this schedule.</returns>

@@ -70,6 +70,22 @@ public sealed class BackupAttemptTests
         Assert.False((await RunAsync()).IsComplete);
     }
 
+    [Fact]
+    public async Task Last_backup_with_all_its_files_does_not_expire()
+    {
+        _location.Backups.Add(new StoredBackup(_order.Name, IsComplete: true));
+        _location.LacksFiles = _order.Name;
+        Assert.Equal(new BackupRun { Error = "a file is missing" }, await RunAsync());
+        Assert.Contains(_good, _location.Backups);
+    }
+
+    [Fact]
+    public async Task Directory_that_is_no_longer_shared_is_reported_and_does_not_prevent_the_backup()
+    {
+        _location.ProbeProblem = "b:1";
+        Assert.Equal(new BackupRun { IsComplete = true, Error = $"{BackupAttempt.NotShared} (b:1)" }, await RunAsync());
+    }
+
     private Task<BackupRun> RunAsync() =>
         new BackupAttempt(_location, _order, CancellationToken.None).RunAsync(_ => { });
 
@@ -82,6 +98,19 @@ public sealed class BackupAttemptTests
         public bool IsFull { get; set; }
 
         public bool RefusesDeletions { get; set; }
+
+        public string? LacksFiles { get; set; }
+
+        public string? ProbeProblem { get; set; }
+
+        public Task<string?> ProbeAsync(BackupScheduleSpec spec, CancellationToken cancellationToken) =>
+            Task.FromResult(ProbeProblem);
+
+        public Task<string?> CheckFilesAsync(
+            BackupScheduleSpec spec,
+            string name,
+            CancellationToken cancellationToken
+        ) => Task.FromResult(name == LacksFiles ? "a file is missing" : null);
 
         public Task<IReadOnlyList<StoredBackup>> ListAsync(string location, CancellationToken cancellationToken) =>
             Task.FromResult<IReadOnlyList<StoredBackup>>([.. Backups]);

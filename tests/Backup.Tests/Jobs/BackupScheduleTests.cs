@@ -55,6 +55,42 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
             (await location.ListAsync()).Select(b => b.Name)
         );
         Assert.Equal(Keys, history[0].Keys);
+
+        // A backup that has lost a file doesn't count as one of the two.
+        File.Delete(Directory.GetFiles(_folder.File(history[0].Name), "*.rows")[0]);
+        await schedules.RunAsync("often");
+        await UntilAsync(client, "often", info => info.Current is null);
+        Assert.Equal(Keys, (await location.VerifyAsync(history[1].Name)).Keys);
+        Assert.Contains(".rows is missing", (await schedules.GetAsync("often"))!.LastGood!.Error);
+    }
+
+    [ProcFact]
+    public async Task Directory_that_only_one_PD_node_has_is_refused_through_any_node()
+    {
+        await using var cluster = new ServerCluster(4, print);
+        await cluster.StartAsync(0, 1, 2, 3);
+        // Only the first node's process can follow this path.
+        var local = $"/proc/self/task/{cluster[0].Id}/root{_folder.Path}";
+
+        foreach (var node in new[] { 0, 3 })
+        {
+            string[] add =
+            [
+                "backup",
+                "schedule",
+                "add",
+                "--endpoint",
+                cluster.PdOf(node),
+                "--cron=@yearly",
+                $"s{node}",
+            ];
+            var (_, refusal) = await Programs.RunTkvAsync(1, [.. add, local]);
+            print.WriteLine(refusal);
+            Assert.Contains("the PD nodes don't share the schedule's directory", refusal);
+            await Programs.RunTkvAsync(0, [.. add, _folder.Path]);
+        }
+
+        Assert.Empty(Directory.GetFileSystemEntries(_folder.Path));
     }
 
     [Fact]
@@ -288,4 +324,9 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
             () => $"schedule {schedule} gets further than {info?.State}: {info?.LastError}"
         );
     }
+}
+
+internal sealed class ProcFactAttribute : FactAttribute
+{
+    public ProcFactAttribute() => Skip = OperatingSystem.IsLinux() ? null : "needs Linux's /proc";
 }

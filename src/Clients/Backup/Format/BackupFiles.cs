@@ -45,6 +45,11 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
 
     public static bool IsName(string name) => BackupName().IsMatch(name);
 
+    /// <summary>Returns the name of a directory for a probe. Lists of backups ignore it.</summary>
+    public static string NewProbeName() => $".probe-{Guid.NewGuid():N}";
+
+    public static bool IsProbeName(string name) => ProbeName().IsMatch(name);
+
     public override string ToString() => storage.Describe(Name);
 
     /// <summary>Reads the manifest or, if there is none, the progress of the unfinished backup.</summary>
@@ -332,6 +337,9 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
 
     [GeneratedRegex(@"\A[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}\z")]
     private static partial Regex BackupName();
+
+    [GeneratedRegex(@"\A\.probe-[0-9a-f]{32}\z")]
+    private static partial Regex ProbeName();
 
     [GeneratedRegex(@"\A[0-9a-f]{32}\.rows\z")]
     private static partial Regex DataFileName();

@@ -31,7 +31,9 @@ public sealed class BackupScheduleApi
 
     /// <summary>Adds a schedule. Adding the same one again is harmless.</summary>
     /// <exception cref="InvalidRequestException">The retention is not positive.</exception>
-    /// <exception cref="ServerErrorException">The schedule is invalid, or a different one has its name.</exception>
+    /// <exception cref="ServerErrorException">
+    /// The schedule is invalid, a different one has its name, or the PD nodes don't share its directory.
+    /// </exception>
     /// <exception cref="UndeterminedException">PD did not respond in time.</exception>
     public async Task<BackupScheduleInfo> AddAsync(
         BackupSchedule schedule,

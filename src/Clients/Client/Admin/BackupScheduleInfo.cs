@@ -118,7 +118,7 @@ public sealed class ScheduledBackup
     /// <summary>Whether the backup was completed.</summary>
     public bool IsComplete { get; init; }
 
-    /// <summary>Why the last attempt failed or, if the backup is complete, why older ones were not deleted.</summary>
+    /// <summary>Why the last attempt failed or, if the backup is complete, what is wrong in its location.</summary>
     public string? Error { get; init; }
 
     /// <summary>The number of keys so far.</summary>

@@ -332,6 +332,9 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     {
         request.Header = new RequestHeader { ClusterId = ClusterId };
         var timeout = ownTimeout ?? environment.Options.PdAttemptTimeout;
+        // The node probes the schedule's location before it responds.
+        if (request is AddBackupScheduleRequest)
+            timeout = environment.Options.SlowAttemptTimeout;
         using var attempt = call.StartAttempt(timeout);
         try
         {

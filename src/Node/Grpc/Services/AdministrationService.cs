@@ -1,5 +1,7 @@
 using Grpc.Core;
+using TiKvActors.Actors.Backups;
 using TiKvActors.Cluster.Heat;
+using TiKvActors.Placement.Backups;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 
@@ -126,10 +128,26 @@ internal sealed class AdministrationService(ActorBridge actors) : Administration
     public override Task<GetTimelineResponse> GetTimeline(GetTimelineRequest request, ServerCallContext context) =>
         actors.AskPdAsync<GetTimelineResponse>(request, context);
 
-    public override Task<BackupScheduleResponse> AddBackupSchedule(
+    public override async Task<BackupScheduleResponse> AddBackupSchedule(
         AddBackupScheduleRequest request,
         ServerCallContext context
-    ) => actors.AskPdAsync<BackupScheduleResponse>(request, context);
+    )
+    {
+        // PD refuses an invalid schedule. Its location may contain a secret, which a probe's error would quote.
+        var isValid =
+            BackupValidation.Validate(request.Spec, TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds()) is null;
+        if (isValid && !request.IsPaused && BackupClientExtension.Get(actors.System).Client is { } client)
+        {
+            var problem = await client.ProbeAsync(request.Spec, context.CancellationToken).ConfigureAwait(false);
+            if (problem is not null)
+                throw RpcErrors.Of(
+                    StatusCode.InvalidArgument,
+                    $"{BackupAttempt.NotShared} ({problem}): use shared storage, such as NFS or S3"
+                );
+        }
+
+        return await actors.AskPdAsync<BackupScheduleResponse>(request, context).ConfigureAwait(false);
+    }
 
     public override Task<BackupScheduleResponse> ChangeBackupSchedule(
         ChangeBackupScheduleRequest request,

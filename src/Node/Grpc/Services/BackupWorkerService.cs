@@ -1,4 +1,5 @@
 using Grpc.Core;
+using TiKvActors.Actors.Backups;
 using TiKvActors.Backup;
 using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
@@ -20,8 +21,10 @@ internal sealed class BackupWorkerService(ActorBridge actors, Lazy<TikvClient> c
     private readonly BackupMemoryQuota _memory = new(actors.Node.Settings.Budget.BackupBytes);
 
     public override Task<WorkerCapacity> ProbeLocation(LocationProbe request, ServerCallContext context) =>
-        UseAsync(request.Backup, async (files, _) =>
+        UseAsync(request.Backup, async files =>
         {
+            if (request.File is null)
+                return await ProbePdNodesAsync(request.Backup, context.CancellationToken);
             await files.ReadRowsAsync(request.File.ToFile(), context.CancellationToken);
             var written = request.Writes ? await files.WriteProbeAsync(context.CancellationToken) : null;
             return new WorkerCapacity
@@ -45,8 +48,9 @@ internal sealed class BackupWorkerService(ActorBridge actors, Lazy<TikvClient> c
         // The job ends its stream first, so that its last write cannot fail.
         await requestStream.MoveNext(cancellation);
 
-        async Task<ChunkProgress> RunAsync(BackupFiles files, ulong storeId)
+        async Task<ChunkProgress> RunAsync(BackupFiles files)
         {
+            var storeId = actors.Node.Engines?.Ident?.StoreId ?? throw NoStore(order.Backup);
             audit.Record(CallerIdentification.Of(context.GetHttpContext()), order);
             using var memory = await _memory.TakeAsync(order, KeepAliveAsync, cancellation);
             return await BulkClient.RunAsync(
@@ -76,21 +80,35 @@ internal sealed class BackupWorkerService(ActorBridge actors, Lazy<TikvClient> c
         }
     }
 
-    /// <param name="use">Receives the backup's files and the store's id.</param>
-    private async Task<T> UseAsync<T>(BackupAddress? backup, Func<BackupFiles, ulong, Task<T>> use)
+    private static RpcException NoStore(BackupAddress backup) =>
+        RpcErrors.Of(StatusCode.FailedPrecondition, $"this node has no store of cluster {backup.ClusterId}");
+
+    private async Task<WorkerCapacity> ProbePdNodesAsync(BackupAddress backup, CancellationToken cancellation)
+    {
+        var spec = new BackupScheduleSpec
+        {
+            Location = backup.Location,
+            KeyFile = backup.KeyFile,
+            KeyVariable = backup.KeyVariable,
+        };
+        var problem = await BackupClientExtension.Get(actors.System).Client!.ProbeAsync(spec, cancellation);
+        return problem is null ? new WorkerCapacity() : throw RpcErrors.Of(StatusCode.FailedPrecondition, problem);
+    }
+
+    private async Task<T> UseAsync<T>(BackupAddress? backup, Func<BackupFiles, Task<T>> use)
     {
         backup ??= new BackupAddress();
         if (BackupValidation.Validate(backup) is { } invalid)
             throw RpcErrors.Of(StatusCode.InvalidArgument, invalid);
-        if (actors.Node.Engines?.Ident is not { } store || store.ClusterId != backup.ClusterId)
-            throw RpcErrors.Of(StatusCode.FailedPrecondition, $"this node has no store of cluster {backup.ClusterId}");
+        if (actors.Node.Engines?.Ident is { } store && store.ClusterId != backup.ClusterId)
+            throw NoStore(backup);
         // Reading the key blocks, so it must leave the socket's I/O thread.
         await Task.Yield();
         try
         {
             using var location = BackupLocation.Open(backup.Location);
             var key = BackupKey.FromSource(backup.KeyFile, backup.KeyVariable);
-            return await use(location.FilesOf(backup.Name, key), store.StoreId);
+            return await use(location.FilesOf(backup.Name, key));
         }
         catch (TikvException e)
         {
