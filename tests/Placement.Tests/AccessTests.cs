@@ -106,7 +106,7 @@ public sealed class AccessTests
         Assert.Contains("has grants already", Change(new() { Restore = saved, RequestedBy = "ada" }));
 
         Assert.Equal([GrantOf("ada", Privilege.Admin), GrantOf("bob", Privilege.Admin)], Policy.Grants);
-        Assert.True(Policy.RequiresServerAuth);
+        Assert.True(Policy.IsEnabled);
     }
 
     private static Grant GrantOf(string user, Privilege privilege, string keyspace = "") =>

@@ -64,9 +64,10 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
         Assert.Contains(".rows is missing", (await schedules.GetAsync("often"))!.LastGood!.Error);
     }
 
-    [ProcFact]
+    [Fact]
     public async Task Directory_that_only_one_PD_node_has_is_refused_through_any_node()
     {
+        Needs.Linux("/proc");
         await using var cluster = new ServerCluster(4, print);
         await cluster.StartAsync(0, 1, 2, 3);
         // Only the first node's process can follow this path.
@@ -324,9 +325,4 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
             () => $"schedule {schedule} gets further than {info?.State}: {info?.LastError}"
         );
     }
-}
-
-internal sealed class ProcFactAttribute : FactAttribute
-{
-    public ProcFactAttribute() => Skip = OperatingSystem.IsLinux() ? null : "needs Linux's /proc";
 }

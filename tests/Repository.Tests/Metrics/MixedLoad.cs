@@ -11,13 +11,14 @@ internal static class MixedLoad
     /// </summary>
     public static async Task RunAsync(TikvClient client)
     {
+        using var shared = new TemporaryDirectory();
         var unwritable = Path.Combine(TkvProcess.Program, "backups");
         await client.Admin.BackupSchedules.AddAsync(
             new BackupSchedule
             {
                 Name = "metrics",
                 Cron = "@yearly",
-                Location = unwritable,
+                Location = shared.Path,
             }
         );
         await client.Admin.LogBackups.CreateAsync(new LogBackupTask { Name = "metrics", Location = unwritable });
