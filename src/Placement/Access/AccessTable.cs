@@ -1,9 +1,11 @@
 using TiKvActors.Placement.Identity;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Tables;
+using TiKvActors.Placement.Versions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Pdpb;
 using Change = TiKvActors.Protocol.ChangeAccessRequest.ChangeOneofCase;
 using Privilege = TiKvActors.Protocol.Grant.Types.Privilege;
 
@@ -16,6 +18,7 @@ internal sealed class AccessTable(
     ClusterInfo cluster,
     KeyspaceTable keyspaces,
     RegionTable regions,
+    ClusterVersionTable versions,
     bool splitsKeyspaces
 )
 {
@@ -44,9 +47,21 @@ internal sealed class AccessTable(
     private static bool IsName(string name) =>
         name.Length is > 0 and <= MaxNameLength && name == name.Trim() && !name.Any(c => c == '/' || char.IsControl(c));
 
+    /// <summary>Returns the policy. Nodes poll it, so this is also where PD notices that all have serverAuth.</summary>
     public void Get(GetAccessRequest request, PdCall<GetAccessResponse> call)
     {
         var policy = Current;
+        if (policy is { IsEnabled: true, NodesHaveServerAuth: false })
+        {
+            call.Response.AwaitedNodes.AddRange(AwaitedNodes());
+            if (call.Response.AwaitedNodes.Count == 0)
+            {
+                // The smallest step, so that a newer policy that PD has lost in a reset still replaces this one.
+                policy = new AccessPolicy(policy) { NodesHaveServerAuth = true, Version = policy.Version + 1 };
+                call.Events.Add(policy);
+            }
+        }
+
         if (!request.HasKnownVersion || request.KnownVersion != policy.Version)
             call.Response.Policy = policy;
         call.Response.Sizes.Add(_sizes.Of(policy, call.Now));
@@ -69,11 +84,19 @@ internal sealed class AccessTable(
             Change.RemoveUser => RemoveUser(next, request.RemoveUser),
             Change.Enable => Switch(next, request.Enable),
             Change.Limit => SetLimit(next, request.Limit),
+            Change.Restore => RestoreGrants(next, request.Restore, request.RequestedBy),
             _ => "the request names no change",
         };
         if ((problem ?? CheckUsable(next, request.RequestedBy)) is { } reason)
         {
             call.FailInvalid(reason);
+            return;
+        }
+
+        if (next.IsEnabled && !Current.IsEnabled && versions.FindUnreported() is { } member)
+        {
+            // Clients retry after this error.
+            call.Fail(ErrorType.NotBootstrapped, $"node {member.Address} has not reported its certificate yet");
             return;
         }
 
@@ -100,13 +123,29 @@ internal sealed class AccessTable(
             : "while access control is on, at least one user needs the grant admin";
     }
 
-    private string? Add(AccessPolicy policy, Grant given)
+    private string? RestoreGrants(AccessPolicy policy, AccessPolicy saved, string requestedBy)
     {
-        var grant = given.Clone();
-        if (Complete(grant) is { } reason)
+        var grants = saved.Grants.ToList();
+        if (saved.IsEnabled && requestedBy.Length > 0)
+            grants.Add(new Grant { User = requestedBy, Privilege = Privilege.Admin });
+        policy.Grants.Clear();
+        if ((Add(policy, grants) ?? Switch(policy, saved.IsEnabled)) is { } reason)
             return reason;
+        var isRetry = policy.Equals(Current);
+        return Current.Grants.Count == 0 || isRetry ? null : "the cluster has grants already";
+    }
+
+    private string? Add(AccessPolicy policy, params IEnumerable<Grant> given)
+    {
+        var grants = given.Select(grant => grant.Clone()).ToList();
+        foreach (var grant in grants)
+        {
+            if (Complete(grant) is { } reason)
+                return reason;
+        }
+
         var all = policy
-            .Grants.Append(grant)
+            .Grants.Concat(grants)
             .Distinct()
             .OrderBy(g => g.User, StringComparer.Ordinal)
             .ThenBy(g => g.Privilege)
@@ -143,8 +182,29 @@ internal sealed class AccessTable(
     private string? Switch(AccessPolicy policy, bool isEnabled)
     {
         policy.IsEnabled = isEnabled;
-        return isEnabled && MixesKeyspaces ? $"access control {NeedsOwnRegions}" : null;
+        if (!isEnabled)
+        {
+            policy.NodesHaveServerAuth = false;
+            return null;
+        }
+
+        if (MixesKeyspaces)
+            return $"access control {NeedsOwnRegions}";
+        var lacking = versions
+            .LastReports()
+            .Where(node => node.Report is { HasServerAuth: true, ServerAuth: false })
+            .Select(node => node.Address)
+            .ToList();
+        if (lacking.Count > 0)
+            return $"access control would cut off {string.Join(", ", lacking)}: "
+                + "first give each node a certificate with extendedKeyUsage = serverAuth, clientAuth";
+        policy.NodesHaveServerAuth |= !AwaitedNodes().Any();
+        return null;
     }
+
+    /// <summary>Returns the nodes whose certificates lack serverAuth, or are unknown.</summary>
+    private IEnumerable<string> AwaitedNodes() =>
+        versions.LastReports().Where(node => node.Report is not { ServerAuth: true }).Select(node => node.Address);
 
     private string? SetLimit(AccessPolicy policy, KeyspaceLimit change)
     {
