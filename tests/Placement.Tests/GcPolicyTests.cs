@@ -143,6 +143,7 @@ public sealed class GcPolicyTests
         Assert.Equal(0ul, Begin());
 
         KeepThreeHours();
+        Ask<AdvanceGCSafePointResponse>(new AdvanceGCSafePointRequest { Target = State().TxnSafePoint });
         // Versions stay until PD has resolved the locks in keyspaces.
         Assert.Equal(ofPd, State().GcSafePoint);
         Assert.Equal(At(_wall - 180 * Minute), Run());
@@ -308,7 +309,9 @@ public sealed class GcPolicyTests
         var safePoint = Begin();
         Assert.Equal(
             safePoint,
-            Ask<AdvanceGCSafePointResponse>(new AdvanceGCSafePointRequest { Target = safePoint }).NewGcSafePoint
+            Ask<AdvanceGCSafePointResponse>(
+                new AdvanceGCSafePointRequest { Target = safePoint, HasResolvedKeyspaces = true }
+            ).NewGcSafePoint
         );
         return safePoint;
     }

@@ -10,7 +10,7 @@ namespace TiKvActors.Actors.Backups;
 /// </summary>
 internal sealed class BackupAttempt(IBackupClient client, StartBackup order, CancellationToken cancellationToken)
 {
-    public const string NotShared = "the PD nodes don't share the schedule's directory or key";
+    public const string NotShared = "the PD nodes don't share the directory or key";
 
     private string? _warning;
 

@@ -124,7 +124,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv)
         else if (tikv.Counters.DamagedReplicas is > 0 and var damaged)
             yield return $"{damaged} of the store's replicas are damaged. PD replaces them; then replace the store";
         foreach (var warning in NodeOutages.Warnings(tikv))
-            yield return $"{warning}. {FileDescriptors.Remedy}";
+            yield return warning;
     }
 
     private NodeResources Resources()

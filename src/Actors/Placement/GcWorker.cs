@@ -75,7 +75,14 @@ internal sealed class GcWorker(ulong clusterId, PdSettings settings) : UntypedAc
             case Resolved resolved:
                 if (resolved.Locks > 0)
                     _log.LocksResolved(resolved.Locks);
-                Context.Parent.Tell(new AdvanceGCSafePointRequest { Header = _header, Target = resolved.SafePoint });
+                Context.Parent.Tell(
+                    new AdvanceGCSafePointRequest
+                    {
+                        Header = _header,
+                        Target = resolved.SafePoint,
+                        HasResolvedKeyspaces = true,
+                    }
+                );
                 break;
             case AdvanceGCSafePointResponse { Header.Error: { } error }:
                 End(error.Message);

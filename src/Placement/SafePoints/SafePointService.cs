@@ -57,6 +57,8 @@ internal sealed class SafePointService(
         if (!CheckScope(request.KeyspaceScope, call, advances: true))
             return;
         var decision = points.AdvanceGc(request.Target);
+        if (gc.FinishesRunsOfClients && !request.HasResolvedKeyspaces)
+            decision = decision with { Event = null };
         if (Record(decision, call))
         {
             call.Response.OldGcSafePoint = points.Gc;

@@ -87,10 +87,12 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
             ];
             var (_, refusal) = await Programs.RunTkvAsync(1, [.. add, local]);
             print.WriteLine(refusal);
-            Assert.Contains("the PD nodes don't share the schedule's directory", refusal);
+            Assert.Contains("the PD nodes don't share the directory", refusal);
             await Programs.RunTkvAsync(0, [.. add, _folder.Path]);
         }
 
+        var log = await cluster.TryAsync("backup", "log", "start", "changes", local);
+        Assert.Contains("the PD nodes don't share the directory", log.Error);
         Assert.Empty(Directory.GetFileSystemEntries(_folder.Path));
     }
 

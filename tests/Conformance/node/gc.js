@@ -43,7 +43,7 @@ test('who needs old versions holds the safe point back', async () => {
   await service('backup', '0', old);
   assert.equal((await pd('DeleteGCBarrier', { barrier_id: 'reader' })).deleted_barrier_info.barrier_ts, now);
   assert.equal((await pd('AdvanceTxnSafePoint', { target: now })).new_txn_safe_point, now);
-  assert.equal((await pd('AdvanceGCSafePoint', { target: old })).new_gc_safe_point, old);
+  assert.equal((await pd('AdvanceGCSafePoint', { target: old, has_resolved_keyspaces: true })).new_gc_safe_point, old);
   // The GC safe point never moves back.
   assert.equal((await pd('UpdateGCSafePoint', { safe_point: String(BigInt(old) - 1n) })).new_safe_point, old);
   assert.equal((await pd('GetGCSafePoint', {})).safe_point, old);
@@ -56,7 +56,7 @@ test('old versions go, and nobody reads or writes below them', eachWay('old', as
   const end = await timestamp();
   assert.equal((await pd('UpdateGCSafePoint', { safe_point: end })).new_safe_point, end);
   // PD would take up to a minute to finish the run.
-  await pd('AdvanceGCSafePoint', { target: end });
+  await pd('AdvanceGCSafePoint', { target: end, has_resolved_keyspaces: true });
   // Stores learn the new safe point with their next heartbeat.
   const refused = /is beyond PD's/;
   for (const timeout = Date.now() + 60000; refused.test((await send('KvGC', { safe_point: end })).error?.abort);)

@@ -11,14 +11,13 @@ internal static class MixedLoad
     /// </summary>
     public static async Task RunAsync(TikvClient client)
     {
-        using var shared = new TemporaryDirectory();
-        var unwritable = Path.Combine(TkvProcess.Program, "backups");
+        var unwritable = "s3://metrics/backups?endpoint=http://127.0.0.1:1";
         await client.Admin.BackupSchedules.AddAsync(
             new BackupSchedule
             {
                 Name = "metrics",
                 Cron = "@yearly",
-                Location = shared.Path,
+                Location = unwritable,
             }
         );
         await client.Admin.LogBackups.CreateAsync(new LogBackupTask { Name = "metrics", Location = unwritable });

@@ -81,7 +81,8 @@ public sealed class GcApi
         );
 
     /// <summary>
-    /// Advances the GC safe point, so that stores may remove the versions that only older reads need.
+    /// Advances the GC safe point, so that stores may remove the versions that only older reads need. The caller must
+    /// have resolved the older locks in all keyspaces.
     /// </summary>
     /// <exception cref="ServerErrorException">
     /// The target is below the current GC safe point, or above the transaction safe point.
@@ -89,7 +90,7 @@ public sealed class GcApi
     internal Task AdvanceGcSafePointAsync(ulong target, CancellationToken cancellationToken = default) =>
         _cluster.ChangePdAsync<AdvanceGCSafePointResponse>(
             "advancing the GC safe point",
-            () => new AdvanceGCSafePointRequest { Target = target },
+            () => new AdvanceGCSafePointRequest { Target = target, HasResolvedKeyspaces = true },
             cancellationToken
         );
 }

@@ -332,8 +332,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     {
         request.Header = new RequestHeader { ClusterId = ClusterId };
         var timeout = ownTimeout ?? environment.Options.PdAttemptTimeout;
-        // The node probes the schedule's location before it responds.
-        if (request is AddBackupScheduleRequest)
+        // The node probes the location before it responds.
+        if (request is AddBackupScheduleRequest or CreateLogBackupRequest)
             timeout = environment.Options.SlowAttemptTimeout;
         using var attempt = call.StartAttempt(timeout);
         try

@@ -136,16 +136,8 @@ internal sealed class AdministrationService(ActorBridge actors) : Administration
         // PD refuses an invalid schedule. Its location may contain a secret, which a probe's error would quote.
         var isValid =
             BackupValidation.Validate(request.Spec, TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds()) is null;
-        if (isValid && !request.IsPaused && BackupClientExtension.Get(actors.System).Client is { } client)
-        {
-            var problem = await client.ProbeAsync(request.Spec, context.CancellationToken).ConfigureAwait(false);
-            if (problem is not null)
-                throw RpcErrors.Of(
-                    StatusCode.InvalidArgument,
-                    $"{BackupAttempt.NotShared} ({problem}): use shared storage, such as NFS or S3"
-                );
-        }
-
+        if (isValid && !request.IsPaused)
+            await RequireSharedAsync(request.Spec, context.CancellationToken).ConfigureAwait(false);
         return await actors.AskPdAsync<BackupScheduleResponse>(request, context).ConfigureAwait(false);
     }
 
@@ -159,10 +151,24 @@ internal sealed class AdministrationService(ActorBridge actors) : Administration
         ServerCallContext context
     ) => actors.AskPdAsync<ListBackupSchedulesResponse>(request, context);
 
-    public override Task<LogBackupResponse> CreateLogBackup(
+    public override async Task<LogBackupResponse> CreateLogBackup(
         CreateLogBackupRequest request,
         ServerCallContext context
-    ) => actors.AskPdAsync<LogBackupResponse>(request, context);
+    )
+    {
+        if (request.Spec is { } log && BackupValidation.Validate(log) is null)
+        {
+            var place = new BackupScheduleSpec
+            {
+                Location = log.Location,
+                KeyFile = log.KeyFile,
+                KeyVariable = log.KeyVariable,
+            };
+            await RequireSharedAsync(place, context.CancellationToken).ConfigureAwait(false);
+        }
+
+        return await actors.AskPdAsync<LogBackupResponse>(request, context).ConfigureAwait(false);
+    }
 
     public override Task<LogBackupResponse> ChangeLogBackup(
         ChangeLogBackupRequest request,
@@ -252,5 +258,17 @@ internal sealed class AdministrationService(ActorBridge actors) : Administration
         return await ActorBridge
             .AskAsync<T>(actors.At(store.Address, name), request, CallDeadline.Of(context))
             .ConfigureAwait(false);
+    }
+
+    private async Task RequireSharedAsync(BackupScheduleSpec place, CancellationToken cancellation)
+    {
+        if (BackupClientExtension.Get(actors.System).Client is not { } client)
+            return;
+        var problem = await client.ProbeAsync(place, cancellation).ConfigureAwait(false);
+        if (problem is not null)
+            throw RpcErrors.Of(
+                StatusCode.InvalidArgument,
+                $"{BackupAttempt.NotShared} ({problem}): use shared storage, such as NFS or S3"
+            );
     }
 }
