@@ -91,6 +91,9 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// <summary>The highest limit of a scan that may run inline. It covers the first page of a client.</summary>
     protected const int MaxInlineRows = 256;
 
+    /// <summary>How long a scan keeps its reader at a time.</summary>
+    protected static readonly TimeSpan SliceTime = TimeSpan.FromMilliseconds(5);
+
     /// <summary>
     /// True if the request reads many rows. Scans run on readers of their own, so that a get never waits behind one.
     /// </summary>
@@ -106,6 +109,9 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// After an exception, such a request can be executed again.
     /// </summary>
     public virtual bool CanRunInline => false;
+
+    /// <summary>True while the peer executes the request on its own thread, where it gets no further slice.</summary>
+    public bool IsInline { get; set; }
 
     /// <summary>
     /// True if the last <see cref="Execute"/> has done only a slice of a scan. The reader then calls it again with the
@@ -275,7 +281,9 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     /// <summary>Set by the peer: a request that is first in the wait queue of one of <see cref="Keys"/>.</summary>
     public LatchedRequest? NextOwner { get; set; }
 
-    /// <summary>Set by a commit that can give its key to <see cref="NextOwner"/>. The scheduler may ignore it.</summary>
+    /// <summary>
+    /// Set by a commit that can give its key to <see cref="NextOwner"/>. The scheduler may ignore it.
+    /// </summary>
     public LockHandover? Handover { get; protected set; }
 
     /// <summary>
@@ -348,7 +356,9 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     /// </summary>
     public virtual bool ClientWillRetry => false;
 
-    /// <summary>False if the request's transaction holds no locks, so that its waits need no deadlock detection.</summary>
+    /// <summary>
+    /// False if the request's transaction holds no locks, so that its waits need no deadlock detection.
+    /// </summary>
     public virtual bool MayDeadlock => true;
 
     /// <summary>How long a wait may last at least, once its lock has passed to another transaction.</summary>

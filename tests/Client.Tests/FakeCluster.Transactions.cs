@@ -128,6 +128,12 @@ internal sealed partial class FakeCluster
             {
                 Pairs = { r.Keys.Select(k => Read(k, r.Version, r.Context)).OfType<KvPair>() },
             },
+            // Every second region is like those of TiKV, which don't count.
+            ScanRequest { CountLimit: > 0 } r when region.Id % 2 == 1 => Read(region, scope => new KvCount(
+                r,
+                TimeSpan.MaxValue,
+                scope
+            )),
             ScanRequest r => Scan(region, r),
             ScanLockRequest r => Read(region, scope => new KvScanLock(r, TimeSpan.MaxValue, scope)),
             CheckReadsRequest r => Read(region, scope => new CheckReads(r, TimeSpan.MaxValue, scope)),

@@ -201,7 +201,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
                 },
                 maxResponseBytes
             ),
-            ScanRequest m => await ScanAsync(call, m, m.Clone, maxResponseBytes),
+            ScanRequest m => await ScanAsync(call, m, () => new ScanRequest(m) { CountLimit = 0 }, maxResponseBytes),
             UnsafeDestroyRangeRequest m => await DestroyRangeAsync(call, m),
             _ => RequestScope.Fail(
                 request,

@@ -5,8 +5,8 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Serves gets and short scans, and evaluates write commands, inline on their peer's thread if their rows are in
-/// memory, which costs less than waking a reader. The peers of a store share one instance. Thread-safe.
+/// Serves gets, small batches and short scans, and evaluates write commands, inline on their peer's thread if their
+/// rows are in memory, which costs less than waking a reader. The peers of a store share one instance. Thread-safe.
 /// </summary>
 /// <param name="memorySnapshot">
 /// Takes a snapshot of the data engine that throws an exception instead of reading from the disk.
@@ -14,7 +14,7 @@ namespace TiKvActors.Regions.Peers;
 internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicClock clock)
 {
     /// <summary>
-    /// The maximum number of reads, and of bytes, that a peer serves inline at a time. Readers serve the rest.
+    /// The maximum number of keys or scans, and of bytes, that a peer serves inline at a time. Readers serve the rest.
     /// </summary>
     public const int MaxReads = 64,
         MaxBytes = 256 << 10;
@@ -63,7 +63,7 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
                 && TryAnswer(task, scans ? ForShortScan(snapshot) : ForFewSteps(snapshot), backoff)
             )
             {
-                answered++;
+                answered += scans ? 1 : Math.Max(1, task.Request.Sent.Rows);
                 bytes += task.Request.Sent.Bytes;
             }
             else
@@ -129,12 +129,14 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
     {
         try
         {
+            task.Request.IsInline = true;
             ReadExecutor.Execute(task, snapshot, clock);
             return true;
         }
         catch (Exception)
         {
             // Usually a row was not in memory. A reader retries and reports real errors.
+            task.Request.IsInline = false;
             backoff.Start();
             task.Request.Timeline?.Enter(RequestStage.ReaderWait);
             return false;

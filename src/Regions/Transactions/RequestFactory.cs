@@ -144,7 +144,10 @@ internal sealed class RequestFactory(
                 Txn<ScanRequest>(
                     (m, keys) =>
                         m.Reverse ? keys.CheckRange(m.EndKey, m.StartKey) : keys.CheckRange(m.StartKey, m.EndKey),
-                    (m, at) => new KvScan(m, at.Deadline, at.Scope)
+                    (m, at) =>
+                        m is { CountLimit: > 0, Reverse: false }
+                            ? new KvCount(m, at.Deadline, at.Scope)
+                            : new KvScan(m, at.Deadline, at.Scope)
                 ),
                 Txn<Protocol.Coprocessorpb.Request>(CoprocessorRead.Check, (m, at) =>
                     new CoprocessorRead(m, at.Deadline, at.Scope, nonce: at.Random.NextInt64())

@@ -2,8 +2,8 @@ namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>
 /// Records ranges of a region whose keys have no value, although their records remain until GC: the front of a queue,
-/// for example. Scans skip these ranges. A scan that has passed many such keys adds their range; a write to a key
-/// removes the key from its range. Thread-safe.
+/// for example. Scans skip these ranges in both directions. A scan that has passed many such keys adds their range; a
+/// write to a key removes the key from its range. Thread-safe.
 /// </summary>
 /// <remarks>
 /// Call <see cref="Written"/> for every write before readers can see it. A scan may use an older snapshot than the scan
@@ -52,18 +52,31 @@ internal sealed class EmptyRangeCache(int minKeys = 64)
     }
 
     /// <summary>A range that a scan is still extending.</summary>
-    internal sealed class Search(byte[] start)
+    /// <param name="origin">The start of the range, or its exclusive end in a reverse scan.</param>
+    internal sealed class Search(byte[] origin, bool isReverse)
     {
-        internal byte[] Start => start;
+        /// <summary>The first key in the scan's order that was written after the scan's snapshot was taken.</summary>
+        private byte[]? _written;
 
-        /// <summary>The first key in the range that was written after the scan's snapshot was taken.</summary>
-        internal byte[]? Written { get; private set; }
+        internal bool IsReverse => isReverse;
 
         internal void Note(byte[] key)
         {
-            if (key.SequenceCompareTo(Start) >= 0 && (Written is null || key.SequenceCompareTo(Written) < 0))
-                Written = key;
+            var isAhead = key.SequenceCompareTo(origin) < 0 == isReverse;
+            if (isAhead && (_written is null || Precedes(key, _written)))
+                _written = key;
         }
+
+        /// <summary>Returns the range from the origin to the other bound, or to the first written key.</summary>
+        internal (byte[] Start, byte[] End) RangeTo(byte[] bound)
+        {
+            var limit = isReverse && _written is not null ? MvccKeys.EndOf(_written) : _written;
+            if (limit is not null && Precedes(limit, bound))
+                bound = limit;
+            return isReverse ? (bound, origin) : (origin, bound);
+        }
+
+        private bool Precedes(byte[] a, byte[] b) => (isReverse ? b.SequenceCompareTo(a) : a.SequenceCompareTo(b)) < 0;
     }
 
     /// <summary>Takes the written key out of its range. Call it before the record is written.</summary>
@@ -145,20 +158,36 @@ internal sealed class EmptyRangeCache(int minKeys = 64)
         }
     }
 
+    /// <summary>Like <see cref="FindEnd"/>, but finds the start of the empty range just below a position.</summary>
+    public byte[]? FindStart(ReadOnlySpan<byte> position, ulong timestamp)
+    {
+        lock (_gate)
+        {
+            byte[]? start = null;
+            for (var at = CountStartsBelow(position) - 1; at >= 0 && _ranges[at].Newest <= timestamp; at--)
+            {
+                if (_ranges[at].End.SequenceCompareTo(start ?? position) < 0)
+                    break;
+                start = _ranges[at].Start;
+            }
+            return start;
+        }
+    }
+
     /// <summary>
     /// Starts to record a range, when a scan has passed keys without a value. The scan must call <see cref="End"/>
     /// later.
     /// </summary>
     /// <param name="appliedIndex">The region's applied index in the scan's snapshot, or a lower one.</param>
     /// <returns>Null if there were too many writes since the snapshot.</returns>
-    internal Search? Begin(ReadOnlySpan<byte> start, ulong appliedIndex)
+    internal Search? Begin(byte[] origin, ulong appliedIndex, bool isReverse = false)
     {
         lock (_gate)
         {
             _recent ??= [];
             if (appliedIndex < _forgottenIndex)
                 return null;
-            var search = new Search(start.ToArray());
+            var search = new Search(origin, isReverse);
             foreach (var (index, key) in _recent)
                 if (index > appliedIndex)
                     search.Note(key);
@@ -168,52 +197,49 @@ internal sealed class EmptyRangeCache(int minKeys = 64)
     }
 
     /// <summary>Ends a search and adds the range that it has found.</summary>
-    /// <param name="end">The exclusive end of the keys that the scan has passed.</param>
+    /// <param name="bound">The exclusive end of the keys that the scan has passed, or their start in reverse.</param>
     /// <param name="newest">The timestamp of the newest record of these keys.</param>
-    internal void End(Search search, ReadOnlySpan<byte> end, ulong newest, long keys)
+    internal void End(Search search, byte[] bound, ulong newest, long keys)
     {
         lock (_gate)
         {
             // Clear was called meanwhile.
             if (!_searches.Remove(search))
                 return;
-            if (search.Written is { } written && end.SequenceCompareTo(written) > 0)
-                end = written;
-            var at = _ranges.FindIndex(r => r.Start.SequenceCompareTo(search.Start) > 0);
-            if (at < 0)
-                at = _ranges.Count;
-            var overlaps =
-                (at > 0 && _ranges[at - 1].End.SequenceCompareTo(search.Start) > 0)
-                || (at < _ranges.Count && end.SequenceCompareTo(_ranges[at].Start) > 0);
-            if (overlaps || end.SequenceCompareTo(search.Start) <= 0)
+            var (start, end) = search.RangeTo(bound);
+            // Other scans may have added parts of the range.
+            while (Find(start) is >= 0 and var known)
+                start = _ranges[known].End;
+            var at = CountStartsBelow(start);
+            if (at < _ranges.Count && _ranges[at].Start.SequenceCompareTo(end) < 0)
+                end = _ranges[at].Start;
+            if (end.SequenceCompareTo(start) <= 0)
                 return;
-            _ranges.Insert(at, new Range(search.Start, end.ToArray(), newest, keys));
-            Merge(at);
+            _ranges.Insert(at, new Range(start, end, newest, keys));
+            Merge(at, search.IsReverse);
             if (_ranges.Count > MaxRanges)
                 _ranges.Remove(_ranges.MinBy(r => r.Keys));
         }
     }
 
     /// <summary>
-    /// Merges a range with the adjacent ranges before it that are not larger. This keeps the number of ranges small,
-    /// and the large ranges old: a scan whose timestamp is slightly below the newest record can still skip the old
-    /// ranges.
+    /// Merges a range with the adjacent ranges that its scan passed before, unless they are larger. This keeps the
+    /// number of ranges small, and the large ranges old: a scan whose timestamp is slightly below the newest record can
+    /// still skip the old ranges.
     /// </summary>
-    private void Merge(int at)
+    private void Merge(int at, bool isReverse)
     {
-        for (; at > 0; at--)
+        while (isReverse ? at + 1 < _ranges.Count : at > 0)
         {
-            var left = _ranges[at - 1];
-            var right = _ranges[at];
-            if (left.Keys > right.Keys || !left.End.SequenceEqual(right.Start))
+            var keys = _ranges[at].Keys;
+            if (!isReverse)
+                at--;
+            var left = _ranges[at];
+            var right = _ranges[at + 1];
+            if (Math.Max(left.Keys, right.Keys) > keys || !left.End.SequenceEqual(right.Start))
                 return;
-            _ranges[at - 1] = new Range(
-                left.Start,
-                right.End,
-                Math.Max(left.Newest, right.Newest),
-                left.Keys + right.Keys
-            );
-            _ranges.RemoveAt(at);
+            _ranges[at] = new Range(left.Start, right.End, Math.Max(left.Newest, right.Newest), left.Keys + right.Keys);
+            _ranges.RemoveAt(at + 1);
         }
     }
 
@@ -236,18 +262,24 @@ internal sealed class EmptyRangeCache(int minKeys = 64)
     /// <returns>The position of the range that contains the key, or -1.</returns>
     private int Find(ReadOnlySpan<byte> key)
     {
+        var next = CountStartsBelow(key);
+        if (next < _ranges.Count && _ranges[next].Contains(key))
+            return next;
+        return next > 0 && _ranges[next - 1].Contains(key) ? next - 1 : -1;
+    }
+
+    private int CountStartsBelow(ReadOnlySpan<byte> key)
+    {
         var low = 0;
-        var high = _ranges.Count - 1;
-        while (low <= high)
+        var high = _ranges.Count;
+        while (low < high)
         {
             var middle = (low + high) / 2;
-            if (_ranges[middle].Contains(key))
-                return middle;
-            if (key.SequenceCompareTo(_ranges[middle].Start) < 0)
-                high = middle - 1;
-            else
+            if (key.SequenceCompareTo(_ranges[middle].Start) > 0)
                 low = middle + 1;
+            else
+                high = middle;
         }
-        return -1;
+        return low;
     }
 }

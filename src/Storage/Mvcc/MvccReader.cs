@@ -35,6 +35,9 @@ internal sealed partial class MvccReader(
     /// <summary>Locks that are known without reading the snapshot; null if none.</summary>
     public KnownLocks? KnownLocks { get; init; }
 
+    /// <summary>True if the keys are known to have no locks in the snapshot.</summary>
+    public bool HasNoLocks { get; init; }
+
     /// <summary>The region's ranges without values; null if unknown.</summary>
     public EmptyRangeCache? Cleared { get; init; }
 
@@ -108,7 +111,7 @@ internal sealed partial class MvccReader(
     /// <summary>Returns what a reader with the given view sees of the key.</summary>
     public MvccGetResult Read(ReadOnlySpan<byte> key, ReadView view)
     {
-        if (view.SeesLocks && ReadLock(key) is { } found)
+        if (view.SeesLocks && !HasNoLocks && ReadLock(key) is { } found)
         {
             switch (view.EffectOf(key, found))
             {

@@ -27,8 +27,8 @@ internal sealed class SnapshotScanner : IDisposable
     private readonly bool _isReverse;
     private readonly bool _keysOnly;
     private readonly bool _fillCache;
-    private readonly IRangeCursor _writes;
     private readonly DefaultCfReader _values;
+    private IRangeCursor _writes;
 
     // The rest of the range, which is not yet in the window.
     private byte[] _start;
@@ -49,18 +49,8 @@ internal sealed class SnapshotScanner : IDisposable
     private int _keyEnd;
 
     /// <summary>Null if the scan may not skip empty ranges.</summary>
-    private readonly EmptyRangeCache? _cleared;
-    private readonly ulong _appliedIndex;
+    private readonly EmptyRangeTracker? _emptyRanges;
     private readonly bool _looksForLocks;
-
-    // The current run: the last consecutive keys without a value. _runStart may be before the first of them.
-    private byte[]? _runStart;
-    private long _runKeys;
-    private ulong _runNewest;
-    private EmptyRangeCache.Search? _search;
-
-    /// <summary>True if the next key may be in an empty range.</summary>
-    private bool _maySkip = true;
 
     /// <param name="expectedKeys">
     /// The number of keys to read at first. Keys that the caller doesn't take are read unnecessarily.
@@ -87,23 +77,23 @@ internal sealed class SnapshotScanner : IDisposable
         _isReverse = isReverse;
         _keysOnly = keysOnly;
         _fillCache = fillCache;
-        _appliedIndex = appliedIndex;
         _looksForLocks = view.SeesLocks && cleared?.HasNoLocks(appliedIndex) != true;
         // Other reads must not skip empty ranges, because they don't stop at the locks that represent deletions
         // missing in their snapshot.
-        if (view is { Isolation: IsolationLevel.Si, SeesLocks: true, Timestamp: not ReadView.Latest } && !isReverse)
-            _cleared = cleared;
+        if (
+            view is { Isolation: IsolationLevel.Si, SeesLocks: true, Timestamp: not ReadView.Latest }
+            && cleared is not null
+        )
+            _emptyRanges = new EmptyRangeTracker(cleared, view.Timestamp, appliedIndex, isReverse);
         _start = start.ToArray();
         _end = end.ToArray();
         _windowKeys = (int)Math.Clamp(expectedKeys, 1, MaxWindowKeys);
         var capacity = Math.Min(_windowKeys, FirstWindowKeys);
         _window = new(capacity);
         _keys = new byte[capacity * UsualKeyBytes];
-        _writes = snapshot.OpenCursor(ColumnFamily.Write, start, end, fillCache);
         _values = new DefaultCfReader(snapshot, _start, _end, isReverse, fillCache);
-        _runStart = _start;
-        if (_cleared is null || !TrySkip(start))
-            ToStart(_writes);
+        var first = isReverse ? _end : _start;
+        _writes = OpenWrites(_emptyRanges?.Begin(first) ?? first);
     }
 
     /// <summary>The region key of the current row; valid until the next move.</summary>
@@ -133,9 +123,7 @@ internal sealed class SnapshotScanner : IDisposable
         _writes.Dispose();
         _values.Dispose();
         _locks?.Dispose();
-        // The cursor has no key after a failed read, so end the run at the last key that was passed.
-        if (_search is not null)
-            EndRun(Key);
+        _emptyRanges?.Finish();
     }
 
     private bool PassKey()
@@ -176,19 +164,24 @@ internal sealed class SnapshotScanner : IDisposable
 
         )
         {
-            if (_cleared is not null && _maySkip && TrySkip(MvccKeys.RegionKeyOf(_writes.Key)))
+            if (_emptyRanges is { MaySkip: true } && _emptyRanges.TrySkip(_writes.Key) is { } bound)
+            {
+                var skipped = _writes;
+                _writes = OpenWrites(bound);
+                skipped.Dispose();
+                _values.NoteGap();
                 continue;
+            }
             SetKey(MvccKeys.RegionKeyOf(_writes.Key), _keyEnd);
             var newest = MvccKeys.TimestampOf(_writes.Key);
-            var row = _isReverse ? ReadWritesFromOldest() : ReadWrites();
+            var row = _isReverse ? ReadWritesFromOldest(ref newest) : ReadWrites();
             _window.Add((_keyStart, _keyEnd, row));
             valueBytes += row.Value?.Length ?? 0;
             if (_isReverse)
                 VersionSeeker.MoveToPreviousKey(_writes, Key);
             else
                 VersionSeeker.MoveToNextKey(_writes, Key);
-            if (_cleared is not null)
-                NoteRow(row, newest);
+            _emptyRanges?.Note(Key, row.Value is not null, newest);
         }
         _windowKeys = Math.Min(_windowKeys * 2, MaxWindowKeys);
         _isLastWindow = !_writes.Valid;
@@ -196,47 +189,14 @@ internal sealed class SnapshotScanner : IDisposable
             SeekLocks();
     }
 
-    /// <summary>
-    /// Moves the cursor to the end of the empty range that contains the key. Returns false if there is no such range.
-    /// </summary>
-    private bool TrySkip(ReadOnlySpan<byte> key)
+    /// <summary>Opens a cursor for the keys from a bound on. A seek would pass tombstones on the other side.</summary>
+    private IRangeCursor OpenWrites(byte[] bound)
     {
-        if (_cleared!.FindEnd(key, _view.Timestamp) is not { } end)
-            return false;
-        EndRun(key);
-        _writes.Seek(end);
-        _values.NoteGap();
-        // The next run begins where this range ends, so that the two can be merged.
-        _runStart = end;
-        return true;
-    }
-
-    private void NoteRow(MvccGetResult row, ulong newest)
-    {
-        _maySkip = row.Value is null && newest <= _view.Timestamp;
-        if (!_maySkip)
-        {
-            EndRun(Key);
-            return;
-        }
-        _runStart ??= Key.ToArray();
-        _runKeys++;
-        _runNewest = Math.Max(_runNewest, newest);
-        if (_runKeys == _cleared!.MinKeys)
-            _search = _cleared.Begin(_runStart, _appliedIndex);
-        if (_search is not null && !_writes.Valid)
-            EndRun(MvccKeys.EndOf(Key));
-    }
-
-    /// <param name="end">The first key after the run.</param>
-    private void EndRun(ReadOnlySpan<byte> end)
-    {
-        if (_search is not null)
-            _cleared!.End(_search, end, _runNewest, _runKeys);
-        _search = null;
-        _runStart = null;
-        _runKeys = 0;
-        _runNewest = 0;
+        var cursor = _isReverse
+            ? _snapshot.OpenCursor(ColumnFamily.Write, _start, bound, _fillCache)
+            : _snapshot.OpenCursor(ColumnFamily.Write, bound, _end, _fillCache);
+        ToStart(cursor);
+        return cursor;
     }
 
     private void SeekLocks()
@@ -301,16 +261,18 @@ internal sealed class SnapshotScanner : IDisposable
     /// records and remembers the last change. If there are so many records that a seek is cheaper, seeks to the newest
     /// one instead.
     /// </summary>
-    private MvccGetResult ReadWritesFromOldest()
+    /// <param name="newest">Becomes the timestamp of the newest record that was seen.</param>
+    private MvccGetResult ReadWritesFromOldest(ref ulong newest)
     {
         CommittedWrite? last = null;
         for (var steps = 0; VersionSeeker.IsAt(_writes, Key); steps++, _writes.Prev())
         {
             var commitTs = MvccKeys.TimestampOf(_writes.Key);
+            newest = commitTs;
             if (commitTs > _view.Timestamp || steps == VersionSeeker.MaxSteps)
             {
                 if (commitTs <= _view.Timestamp || _view.Isolation == IsolationLevel.RccheckTs)
-                    return ReadWritesFromNewest();
+                    return ReadWritesFromNewest(out newest);
                 break;
             }
             var write = new WriteRef(_writes.Key, _writes.Value);
@@ -325,9 +287,10 @@ internal sealed class SnapshotScanner : IDisposable
         return new MvccGetResult(value, seen.CommitTs);
     }
 
-    private MvccGetResult ReadWritesFromNewest()
+    private MvccGetResult ReadWritesFromNewest(out ulong newest)
     {
         _writes.Seek(Key);
+        newest = MvccKeys.TimestampOf(_writes.Key);
         var row = ReadWrites();
         // The cursor may be on another key now, or at the end: put it back on the key's newest record.
         _writes.Seek(Key);

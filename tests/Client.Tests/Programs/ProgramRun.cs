@@ -79,7 +79,13 @@ internal sealed class ProgramRun
     {
         var shard = Random.Next(History.Shards.Length);
         var client = await _cluster.ConnectAsync(
-            options => options with { ScanPagePairs = 2, Random = new FixedShard(shard) },
+            options =>
+                options with
+                {
+                    ScanPagePairs = 2,
+                    MinCounterShards = CounterEncoding.Shards,
+                    Random = new FixedShard(shard),
+                },
             callTimeout: TimeSpan.FromSeconds(2)
         );
         _shards[client.Transactions] = History.Shards[shard];

@@ -169,7 +169,7 @@ internal sealed class RandomTransaction(
         var key = run.AnyKey();
         var keys = run.Random.GetItems(History.PlainKeys, run.Random.Next(4));
         var value = run.OneIn(10) ? "" : $"{name}.{_calls.Count}";
-        return run.Random.Next(21) switch
+        return run.Random.Next(23) switch
         {
             < 3 => CallAsync($"get {key}", token => GetAsync(key, token)),
             3 => CallAsync($"batch get {string.Concat(keys)}", token => BatchGetAsync(keys, token)),
@@ -185,6 +185,7 @@ internal sealed class RandomTransaction(
             17 when mode.Pessimistic => CallAsync($"lock available from {key}", token =>
                 LockAvailableAsync(key, token)
             ),
+            > 20 => CallAsync($"count from {key}", token => CountAsync(key, token)),
             _ => UseSavepointAsync(),
         };
     }
@@ -276,6 +277,15 @@ internal sealed class RandomTransaction(
         _conflicts.Write(range);
         var count = await transaction.DeleteRangeAsync(start, end, token);
         return model => model.DeleteRange(range, count);
+    }
+
+    private async Task<Effect> CountAsync(string start, CancellationToken token)
+    {
+        var (range, end) = AnyRangeFrom(start);
+        _conflicts.Read(range);
+        int? limit = run.OneIn(2) ? run.Random.Next(1, 4) : null;
+        var count = await transaction.CountAsync(new KeyRange(start, end), limit, token);
+        return model => model.Count(range, limit, count);
     }
 
     private async Task<Effect> AddAsync(CancellationToken token)

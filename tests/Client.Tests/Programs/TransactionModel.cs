@@ -47,6 +47,13 @@ internal sealed class TransactionModel(
     public void ReadExistence(string key, bool exists) =>
         Expect(ValueOf(key) is not null, exists, $"the existence of {key}");
 
+    public void Count(List<string> range, int? limit, long count) =>
+        Expect(
+            range.Where(key => ValueOf(key) is not null).Take(limit ?? int.MaxValue).LongCount(),
+            count,
+            "the count"
+        );
+
     public void ReadCounter(long sum)
     {
         ExpectInSnapshot(History.Shards);

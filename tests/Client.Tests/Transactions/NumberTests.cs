@@ -106,6 +106,40 @@ public sealed class NumberTests
         Assert.Equal("200", (await client.ScanPrefixAsync("visits").SingleAsync()).ValueString);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Quiet_counter_has_one_key(bool isPessimistic)
+    {
+        ITransactionClient[] clients = [await ConnectAsync(), await ConnectAsync()];
+        var options = new TransactionOptions { Pessimistic = isPessimistic };
+        for (var i = 0; i < 200; i++)
+            await clients[i % 2].RunAsync(own => own.AddToCounterAsync("visits"), options);
+        Assert.Equal("200", (await clients[0].ScanPrefixAsync("visits").SingleAsync()).ValueString);
+    }
+
+    [Theory]
+    [InlineData(1, 0)]
+    [InlineData(2, 100)]
+    public async Task Counter_with_two_writers_has_few_keys_and_few_conflicts(int clients, int maxConflicts)
+    {
+        var client = await ConnectAsync();
+        var other = clients == 1 ? client : await ConnectAsync();
+        var conflicts = 0;
+        for (var i = 0; i < 1000; i++)
+        {
+            await using var first = await client.BeginAsync();
+            await first.AddToCounterAsync("visits");
+            await other.RunAsync(second => second.AddToCounterAsync("visits"));
+            if (await Record.ExceptionAsync(() => first.CommitAsync()) is WriteConflictException)
+                conflicts++;
+        }
+
+        Assert.Equal(2000 - conflicts, await client.GetCounterAsync("visits"));
+        Assert.InRange(conflicts, 0, maxConflicts);
+        Assert.InRange(await client.CountAsync(KeyRange.Prefix("visits")), 2, 200);
+    }
+
     private async Task<ITransactionClient> ConnectAsync() => (await _cluster.ConnectAsync()).Transactions;
 
     private static async Task<List<long>> TakeAsync(TikvSequence sequence, int count)

@@ -160,7 +160,11 @@ public sealed class RequestCostTests : IDisposable
         }
 
         if (request is ReadRequest read)
-            ReadExecutor.Execute(new ReadTask(read, range), snapshot, _clock, IRegionEventListener.None);
+        {
+            do ReadExecutor.Execute(new ReadTask(read, range), snapshot, _clock, IRegionEventListener.None);
+            while (read.HasNextSlice);
+        }
+
         return RegionErrors.DeadlineExceeded().Equals(region.Response?.RegionError);
     }
 

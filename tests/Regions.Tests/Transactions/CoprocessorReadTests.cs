@@ -403,18 +403,4 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         } while (task.Request.HasNextSlice);
         return Assert.IsType<Response>(Assert.Single(_responses));
     }
-
-    /// <summary>Advances whenever it is read.</summary>
-    private sealed class RestlessTime : TimeProvider
-    {
-        private long _now;
-
-        public int StepMillis { get; set; } = 1;
-
-        public override long TimestampFrequency => 1000;
-
-        public override long GetTimestamp() => _now += StepMillis;
-
-        public override DateTimeOffset GetUtcNow() => RecordedRequest.Now;
-    }
 }

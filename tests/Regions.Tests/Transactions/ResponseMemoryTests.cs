@@ -205,7 +205,7 @@ public sealed class ResponseMemoryTests : IDisposable
         }
         else
         {
-            ((ReadRequest)read!).Execute(snapshot, new Region(), _clock);
+            ((ReadRequest)read!).ExecuteAllSlices(snapshot, new Region(), _clock);
         }
 
         return ((IRegionResponse)Assert.Single(responder.Responses), responder.Reserved);

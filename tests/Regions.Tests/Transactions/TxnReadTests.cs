@@ -191,7 +191,7 @@ public sealed class TxnReadTests : IDisposable
         var region = new Region { Id = 2 };
         Assert.Null(read.CheckKeys(region));
         using var snapshot = _rows.Snapshot();
-        read.Execute(snapshot, region, _clock);
+        read.ExecuteAllSlices(snapshot, region, _clock);
         return Assert.IsType<T>(Assert.Single(responses.All));
     }
 

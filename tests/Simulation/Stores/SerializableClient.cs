@@ -226,9 +226,19 @@ internal sealed class SerializableClient : TransactionClient
             var pairs = await transaction.ScanAsync(range[0], range[^1] + "~", options).ToListAsync();
             if (options.Reverse)
                 range.Reverse();
+            else if (_world.Chance(0.5))
+                await CheckCountAsync(new KeyRange(range[0], range[^1] + "~"), options.Limit, pairs.Count);
             var count = pairs.Count == options.Limit ? range.IndexOf(pairs[^1].KeyString) + 1 : range.Count;
             foreach (var key in range.Take(count))
                 Note(key, Text(pairs.Find(pair => pair.KeyString == key).Value));
+        }
+
+        /// <summary>A wrong count becomes the read of a value that nobody has written.</summary>
+        private async Task CheckCountAsync(KeyRange range, int? limit, int expected)
+        {
+            var count = await transaction.CountAsync(range, limit);
+            if (count != expected)
+                _reads.Add((_keys[0], $"a count of {count} instead of {expected}"));
         }
 
         private async Task WriteAsync(string key)

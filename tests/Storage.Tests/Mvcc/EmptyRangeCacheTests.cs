@@ -6,7 +6,7 @@ namespace TiKvActors.Storage.Tests.Mvcc;
 public sealed class EmptyRangeCacheTests : IDisposable
 {
     private readonly MvccRows _rows = new();
-    private readonly EmptyRangeCache _cleared = new();
+    private EmptyRangeCache _cleared = new();
     private ulong _now;
 
     public void Dispose() => _rows.Dispose();
@@ -82,52 +82,67 @@ public sealed class EmptyRangeCacheTests : IDisposable
         Assert.Equal([Item(500)], Scan(_now, _cleared, out _));
     }
 
-    [Fact]
-    public void Scan_that_skips_deleted_ranges_finds_the_same_keys()
+    [Theory]
+    [InlineData(1, 64, 600)]
+    [InlineData(2, 4, 100)]
+    [InlineData(3, 1, 30)]
+    public void Scans_in_both_directions_that_skip_deleted_ranges_find_the_same_keys(int seed, int minKeys, int keys)
     {
-        var random = new Random(1);
+        _cleared = new EmptyRangeCache(minKeys);
+        var random = new Random(seed);
         var open = new List<(IDataSnapshot Snapshot, ulong Timestamp)>();
         for (var step = 0; step < 3000; step++)
         {
             // Most writes delete a key, and some write a value again.
-            var key = $"key{random.Next(600):D3}";
-            Write(key, isPut: random.Next(20) == 0);
-            if (random.Next(10) == 0)
+            Write(AnyKey(), isPut: random.Next(20) == 0);
+            if (random.Next(3) == 0)
                 open.Add((_rows.Snapshot(), _now));
-            if (open.Count == 0 || random.Next(10) != 0)
+            if (open.Count == 0 || random.Next(2) != 0)
                 continue;
-            var (snapshot, timestamp) = open[random.Next(open.Count)];
-            open.Remove((snapshot, timestamp));
+            var (snapshot, appliedIndex) = open[random.Next(open.Count)];
+            open.Remove((snapshot, appliedIndex));
             using (snapshot)
-            {
-                var start = MvccRows.Key($"key{random.Next(600):D3}");
-                using var scanner = new SnapshotScanner(
-                    snapshot,
-                    new ReadView(timestamp),
-                    start,
-                    [],
-                    cleared: _cleared,
-                    appliedIndex: timestamp
-                );
-                var found = new List<string>();
-                while (scanner.MoveNext() == ScanStopReason.Row)
-                {
-                    found.Add(Convert.ToHexString(scanner.Key));
-                    // Other transactions write during the scan.
-                    if (random.Next(3) == 0)
-                        Write($"key{random.Next(600):D3}", isPut: random.Next(3) == 0);
-                }
-
-                using var plain = new SnapshotScanner(snapshot, new ReadView(timestamp), start, []);
-                var expected = new List<string>();
-                while (plain.MoveNext() == ScanStopReason.Row)
-                    expected.Add(Convert.ToHexString(plain.Key));
-                Assert.Equal(expected, found);
-            }
+                Compare(snapshot, appliedIndex);
         }
 
         foreach (var (snapshot, _) in open)
             snapshot.Dispose();
+
+        string AnyKey() => $"key{random.Next(keys):D3}";
+
+        byte[] AnyBound() => random.Next(2) == 0 ? [] : MvccRows.Key(AnyKey());
+
+        void Compare(IDataSnapshot snapshot, ulong appliedIndex)
+        {
+            var view = new ReadView((ulong)Math.Max(1, (long)appliedIndex - (random.Next(2) * random.Next(50))));
+            var start = AnyBound();
+            var end = AnyBound();
+            var isReverse = random.Next(2) == 0;
+            using var plain = new SnapshotScanner(snapshot, view, start, end, isReverse);
+            using var scanner = new SnapshotScanner(
+                snapshot,
+                view,
+                start,
+                end,
+                isReverse,
+                expectedKeys: 1,
+                cleared: _cleared,
+                appliedIndex: appliedIndex
+            );
+            for (var left = random.Next(2 * keys); left > 0; left--)
+            {
+                // Other transactions write during the scan.
+                if (random.Next(keys / 3) == 0)
+                    Write(AnyKey(), isPut: random.Next(3) == 0);
+                var stop = scanner.MoveNext(maxKeys: 1);
+                if (stop == ScanStopReason.Paused)
+                    continue;
+                Assert.Equal(plain.MoveNext(), stop);
+                if (stop == ScanStopReason.End)
+                    return;
+                Assert.Equal(plain.Key, scanner.Key);
+            }
+        }
     }
 
     [Fact]

@@ -86,6 +86,10 @@ internal sealed class RotaLoad(CallRecorder recorder, Random random, int shifts,
             keys = keys[..(keys.IndexOf(rows[^1][0]) + 1)];
         // Two rows of one shift make a version that nobody has written.
         var versions = rows.GroupBy(row => row[0], row => row[1]).ToDictionary(g => g.Key, g => string.Join('+', g));
+        // So does a wrong count.
+        var checksCount = !options.Reverse && random.Next(2) == 0;
+        if (checksCount && await transaction.CountAsync(new(Key(first), Key(end)), options.Limit) != rows.Count)
+            versions[keys[0]] = "miscounted";
         return (keys, keys.ConvertAll(key => versions.GetValueOrDefault(key)));
     }
 

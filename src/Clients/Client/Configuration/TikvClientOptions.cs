@@ -182,6 +182,9 @@ public sealed record TikvClientOptions : IBindableOptions
     /// </summary>
     public Random Random { get; set; } = Random.Shared;
 
+    /// <summary>The fewest shards over which a counter is spread. Tests raise it to control the choice.</summary>
+    internal int MinCounterShards { get; init; } = 1;
+
     /// <summary>The id in <see cref="Keyspace"/>; null if that is a name.</summary>
     internal KeyspaceId? KeyspaceId =>
         Keyspace switch

@@ -38,4 +38,16 @@ public interface IKeyReader
         ScanOptions? options = null,
         CancellationToken cancellationToken = default
     );
+
+    /// <summary>
+    /// Returns the number of pairs that a scan of the range would return. The stores count transactional keys, in
+    /// several regions at a time unless there is a limit. Raw keys, and those of TiKV, are scanned. The time grows with
+    /// the number of keys, and the call timeout applies to each step.
+    /// </summary>
+    /// <param name="limit">The number at which the count stops; null for none.</param>
+    /// <inheritdoc cref="ScanAsync" path="/exception"/>
+    Task<long> CountAsync(KeyRange range, int? limit = null, CancellationToken cancellationToken = default) =>
+        ScanAsync(range.Start, range.End, new ScanOptions { KeysOnly = true, Limit = limit }, cancellationToken)
+            .LongCountAsync(cancellationToken)
+            .AsTask();
 }

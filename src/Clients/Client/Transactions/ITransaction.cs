@@ -80,8 +80,8 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
 
     /// <summary>
     /// Adds to a counter that many transactions change concurrently (<see cref="TikvExtensions.GetCounterAsync"/>). A
-    /// counter is the sum of up to 1,024 keys, which begin with its own key. Each transaction writes a random
-    /// one of them, so additions seldom conflict.
+    /// counter is the sum of up to 1,024 keys, which begin with its own key. A quiet counter has one. When additions
+    /// collide, the client spreads them over more keys, so that they seldom conflict.
     /// </summary>
     /// <param name="amount">May be negative.</param>
     /// <exception cref="OverflowException">That key's part of the sum would not fit a <see cref="long"/>.</exception>

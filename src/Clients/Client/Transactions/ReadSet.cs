@@ -161,6 +161,7 @@ internal sealed class ReadSet(long maxBytes)
 internal sealed class ScanProgress(ReadRange range, bool isReverse)
 {
     private ByteString? _last;
+    private ByteString? _countedEnd;
 
     public ReadRange Range => range;
 
@@ -175,11 +176,18 @@ internal sealed class ScanProgress(ReadRange range, bool isReverse)
         get
         {
             if (IsComplete)
-                return range;
+                return range with { End = _countedEnd ?? range.End };
             if (_last is null)
                 return null;
             return isReverse ? range with { Start = _last } : range with { End = KeyRanges.After(_last) };
         }
+    }
+
+    public void Complete(CountedRange counted)
+    {
+        _countedEnd = counted.End;
+        Pairs = counted.Rows;
+        IsComplete = true;
     }
 
     public void Reach(ByteString key)

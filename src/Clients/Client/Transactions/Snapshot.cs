@@ -137,6 +137,15 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
         return PagesAsync(start, end, options, options.Limit ?? int.MaxValue, cancellationToken);
     }
 
+    public async Task<long> CountAsync(KeyRange range, int? limit = null, CancellationToken cancellationToken = default)
+    {
+        new ScanOptions { Limit = limit }.Check(range.Start.Span, range.End.Span);
+        var counted = await new RangeCount(cluster, this, cancellationToken)
+            .RunAsync(range, limit, own: [])
+            .ConfigureAwait(false);
+        return counted.Rows;
+    }
+
     /// <summary>Sets the snapshot's timestamp to the present time, unless it has one already.</summary>
     internal async ValueTask<ulong> EnsureTimestampAsync(Call call)
     {
@@ -244,7 +253,7 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
     }
 
     /// <returns>True if there were locks: the request must be sent again, with a new context.</returns>
-    private async Task<bool> TryResolveLocksAsync(Call call, IEnumerable<KeyError?> errors)
+    internal async Task<bool> TryResolveLocksAsync(Call call, IEnumerable<KeyError?> errors)
     {
         var locks = KeyErrorConverter.LocksIn(errors, call, cluster.Keys);
         if (locks.Count == 0)
@@ -253,12 +262,12 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
         return true;
     }
 
-    private ReplicaSelector? ChooseReplicas() =>
+    internal ReplicaSelector? ChooseReplicas() =>
         _options is { ReplicaRead: ReplicaRead.Leader, StaleRead: false }
             ? null
             : new(_options, cluster.Options.Site, cluster.NextRandom);
 
-    private Context NewContext()
+    internal Context NewContext()
     {
         cluster.SafePoints.Read(Timestamp);
         var context = cluster.Router.NewContext();

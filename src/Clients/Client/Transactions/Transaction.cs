@@ -27,7 +27,7 @@ internal sealed class Transaction : ITransaction
     private PessimisticLocks? _locks;
 
     /// <summary>The shard of each counter to which this transaction adds; null until it adds to one.</summary>
-    private int? _counterShard;
+    private Dictionary<ByteString, int>? _counterShards;
     private volatile bool _takesTurns;
     private bool _hasChanges;
     private bool _requiresCurrentReads;
@@ -143,6 +143,27 @@ internal sealed class Transaction : ITransaction
         return EnumerateAsync(start, end, options, cancellationToken);
     }
 
+    public async Task<long> CountAsync(KeyRange range, int? limit = null, CancellationToken cancellationToken = default)
+    {
+        using var running = _lifetime.StartCall();
+        new ScanOptions { Limit = limit }.Check(range.Start.Span, range.End.Span);
+        var (own, progress) = await BeginScanAsync(range, isReverse: false, hasTurn: false, cancellationToken)
+            .ConfigureAwait(false);
+        try
+        {
+            var count = new RangeCount(_cluster, _snapshot.Current, cancellationToken);
+            var counted = await count.RunAsync(range, limit, own).ConfigureAwait(false);
+            using (_lifetime.EnterIfOpen())
+                progress.Complete(counted);
+            return counted.Rows;
+        }
+        finally
+        {
+            using (_lifetime.Enter())
+                _snapshot.Reads.EndScan(progress);
+        }
+    }
+
     public Task PutAsync(TikvBytes key, TikvBytes value, CancellationToken cancellationToken = default) =>
         WriteAsync(key, value, static (writes, requestKey, bytes) => writes.Put(requestKey, bytes), cancellationToken);
 
@@ -201,9 +222,8 @@ internal sealed class Transaction : ITransaction
     {
         using var running = _lifetime.StartCall();
         BeginChange();
-        using (_lifetime.EnterIfOpen())
-            _counterShard ??= (int)(_cluster.NextRandom() * CounterEncoding.Shards);
-        var key = CounterEncoding.KeyOfShard(counter, _counterShard.Value);
+        var name = ByteString.CopyFrom(counter.Span);
+        var key = CounterEncoding.KeyOfShard(counter, ShardOf(name));
         var requestKey = _cluster.RequestKey(key);
         bool needsRead;
         using (_lifetime.EnterIfOpen())
@@ -216,8 +236,7 @@ internal sealed class Transaction : ITransaction
             _takesTurns = true;
             using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
             if (_isPessimistic)
-                await LockAtStoresAsync([requestKey], LockPurpose.Add, wait: null, cancellationToken)
-                    .ConfigureAwait(false);
+                await LockShardAsync(name, requestKey, cancellationToken).ConfigureAwait(false);
             var value = await reading.ConfigureAwait(false);
             using (_lifetime.EnterIfOpen())
             {
@@ -435,6 +454,43 @@ internal sealed class Transaction : ITransaction
     {
         _writes.Clear();
         _snapshot.Free();
+        if (Interlocked.Exchange(ref _counterShards, null) is not { } shards)
+            return;
+        var lostKey = Conflict is null ? null : _cluster.Keys.ToUserKey(Conflict.Key).ToArray();
+        foreach (var (counter, shard) in shards)
+        {
+            if (lostKey is not null && lostKey.SequenceEqual(CounterEncoding.KeyOfShard(counter.Memory, shard)))
+                _cluster.CounterShards.NoteCollision(counter);
+            _cluster.CounterShards.Release(counter, shard);
+        }
+    }
+
+    private int ShardOf(ByteString counter)
+    {
+        using (_lifetime.EnterIfOpen())
+        {
+            _counterShards ??= [];
+            if (!_counterShards.ContainsKey(counter))
+                _counterShards.Add(counter, _cluster.CounterShards.Take(counter));
+            return _counterShards[counter];
+        }
+    }
+
+    /// <summary>A pessimistic transaction waits instead of conflicting, and then finds a newer commit.</summary>
+    private async Task LockShardAsync(ByteString counter, ByteString requestKey, CancellationToken cancellationToken)
+    {
+        var hasCollided = true;
+        try
+        {
+            var taken = await LockAtStoresAsync([requestKey], LockPurpose.Add, wait: null, cancellationToken)
+                .ConfigureAwait(false);
+            hasCollided = taken is [var only] && only.ForUpdateTs > Math.Max(StartTimestamp, ReadTimestamp);
+        }
+        finally
+        {
+            if (hasCollided)
+                _cluster.CounterShards.NoteCollision(counter);
+        }
     }
 
     /// <returns>The commit timestamp; null if there is nothing to commit.</returns>
@@ -570,19 +626,13 @@ internal sealed class Transaction : ITransaction
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        var range = new ReadRange(_cluster.Keys.ToRequestStart(start.Span), _cluster.Keys.ToRequestEnd(end.Span));
-        List<BufferedValue> own;
-        ScanProgress progress;
-        using (hasTurn ? null : await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
-        {
-            await BeginReadAsync(range, cancellationToken).ConfigureAwait(false);
-            using (_lifetime.EnterIfOpen())
-            {
-                own = _writes.KnownValuesIn(range);
-                progress = _snapshot.Reads.BeginScan(range, options.Reverse);
-            }
-        }
-
+        var (own, progress) = await BeginScanAsync(
+                new KeyRange(start, end),
+                options.Reverse,
+                hasTurn,
+                cancellationToken
+            )
+            .ConfigureAwait(false);
         if (options.Reverse)
             own.Reverse();
         // Read more pairs than the limit, because each of the transaction's own keys can replace a pair of the
@@ -609,6 +659,26 @@ internal sealed class Transaction : ITransaction
         }
     }
 
+    /// <returns>
+    /// The transaction's own keys in the range, and the scan's entry in the read set, which must be ended.
+    /// </returns>
+    private async ValueTask<(List<BufferedValue> Own, ScanProgress Progress)> BeginScanAsync(
+        KeyRange keys,
+        bool isReverse,
+        bool hasTurn,
+        CancellationToken cancellationToken
+    )
+    {
+        var range = new ReadRange(
+            _cluster.Keys.ToRequestStart(keys.Start.Span),
+            _cluster.Keys.ToRequestEnd(keys.End.Span)
+        );
+        using var turn = hasTurn ? null : await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
+        await BeginReadAsync(range, cancellationToken).ConfigureAwait(false);
+        using (_lifetime.EnterIfOpen())
+            return (_writes.KnownValuesIn(range), _snapshot.Reads.BeginScan(range, isReverse));
+    }
+
     private async Task WriteAsync(
         TikvBytes key,
         TikvBytes value,
@@ -631,9 +701,10 @@ internal sealed class Transaction : ITransaction
     }
 
     /// <summary>
-    /// Takes the pessimistic locks that the transaction lacks. The caller must be first in the call queue.
+    /// Takes the pessimistic locks that the transaction lacks, and returns them. The caller must be first in the call
+    /// queue.
     /// </summary>
-    private async Task LockAtStoresAsync(
+    private async Task<AcquiredLock[]> LockAtStoresAsync(
         List<ByteString> requestKeys,
         LockPurpose purpose,
         TimeSpan? wait,
@@ -676,6 +747,8 @@ internal sealed class Transaction : ITransaction
 
             requestKeys.ForEach(key => _writes.Find(key)!.IsOnlyReserved = false);
         }
+
+        return taken;
     }
 
     /// <summary>Locks available keys at the start of a range. The caller must be first in the call queue.</summary>

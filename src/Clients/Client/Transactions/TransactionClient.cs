@@ -33,6 +33,12 @@ internal sealed class TransactionClient(TxnContext cluster) : ITransactionClient
             yield return pair;
     }
 
+    public async Task<long> CountAsync(KeyRange range, int? limit = null, CancellationToken cancellationToken = default)
+    {
+        using var now = await SnapshotAsync(cancellationToken).ConfigureAwait(false);
+        return await now.CountAsync(range, limit, cancellationToken).ConfigureAwait(false);
+    }
+
     public Task<ITransaction> BeginAsync(
         TransactionOptions? options = null,
         CancellationToken cancellationToken = default

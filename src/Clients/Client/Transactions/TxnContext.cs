@@ -22,6 +22,7 @@ internal sealed class TxnContext
         Conflicts = new KeyedMutex<ByteString>(connection.Callers, connection.Environment.Time);
         StalledGuards = new StalledGuards(connection.Environment.Time);
         CallTurns = new KeyedMutex<Transaction>(connection.Callers, connection.Environment.Time);
+        CounterShards = new CounterShards(Options.MinCounterShards, NextRandom);
         Locks = new LockResolver(this);
         SafePoints = new ServiceSafePointUpdater(connection.Pd, connection.Timestamps, connection.Environment, Closing);
     }
@@ -40,6 +41,8 @@ internal sealed class TxnContext
 
     /// <summary>Queues the retries of transactions by their <see cref="LostConflict.Guard"/>.</summary>
     public KeyedMutex<ByteString> Conflicts { get; }
+
+    public CounterShards CounterShards { get; }
 
     public StalledGuards StalledGuards { get; }
 

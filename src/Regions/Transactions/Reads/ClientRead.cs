@@ -37,6 +37,9 @@ internal abstract class SnapshotRead(
 {
     protected ReadView View { get; } = new(version, request.Context, needsCommitTs);
 
+    /// <summary>True if the snapshot that the request is reading certainly has no locks in the region.</summary>
+    protected bool HasNoLocks => Cleared?.HasNoLocks(AppliedIndex) == true;
+
     public sealed override ulong ReadTs => View.Timestamp;
 
     public sealed override bool IsOfSnapshot => true;

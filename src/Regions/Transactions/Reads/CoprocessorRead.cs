@@ -36,8 +36,6 @@ internal sealed class CoprocessorRead : SnapshotRead
     /// <summary>The limit for the objects of a parsed plan: an IN list of about 130,000 constants.</summary>
     private const int MaxPlanObjectBytes = 64 << 20;
 
-    private static readonly TimeSpan _sliceTime = TimeSpan.FromMilliseconds(5);
-
     /// <summary>
     /// Scans share the readers evenly. Without this limit, many long scans would all miss their deadlines together.
     /// </summary>
@@ -158,7 +156,7 @@ internal sealed class CoprocessorRead : SnapshotRead
             var outcome =
                 _handler is null && !TryStart(clock)
                     ? Outcome.Failed
-                    : RunSlice(snapshot, () => clock.Now - began >= _sliceTime);
+                    : RunSlice(snapshot, () => clock.Now - began >= SliceTime);
             _elapsed += clock.Now - began;
             HasNextSlice = outcome == Outcome.SliceIsOver;
             if (HasNextSlice)

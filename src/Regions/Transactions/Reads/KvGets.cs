@@ -3,6 +3,7 @@ using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
+using TiKvActors.Regions.Peers;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
 
@@ -27,7 +28,7 @@ internal sealed class KvGet(GetRequest request, TimeSpan deadline, RequestScope 
 
     protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
-        using var reader = new MvccReader(snapshot) { Bounds = (_key, _key) };
+        using var reader = new MvccReader(snapshot) { Bounds = (_key, _key), HasNoLocks = HasNoLocks };
         var row = reader.Read(_key.Span, View);
         Scope.Respond(
             row switch
@@ -47,9 +48,13 @@ internal sealed class KvGet(GetRequest request, TimeSpan deadline, RequestScope 
 internal sealed class KvBatchGet(BatchGetRequest request, TimeSpan deadline, RequestScope scope)
     : SnapshotRead(request, request.Version, deadline, scope, request.NeedCommitTs)
 {
+    private const int MaxInlineKeys = 32;
+
     private readonly ByteString[] _keys = [.. request.Keys.Select(RegionKeys.FromTxnKey)];
 
     public override bool IsScan => _keys.Length > ManyKeys;
+
+    public override bool CanRunInline => _keys.Length <= MaxInlineKeys;
 
     public override ByteString? PickKey(Random random) => _keys.Length == 0 ? null : _keys[random.Next(_keys.Length)];
 
@@ -59,15 +64,20 @@ internal sealed class KvBatchGet(BatchGetRequest request, TimeSpan deadline, Req
 
     protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
+        Scope.DiscardRows();
         var response = new BatchGetResponse();
         var pairs = new BatchGetCollector(response.Pairs, Scope.MaxResponseBytes);
-        using var reader = new MvccReader(snapshot);
+        using var reader = new MvccReader(snapshot) { HasNoLocks = HasNoLocks };
+        var bytes = 0L;
         for (var i = 0; i < _keys.Length; i++)
         {
+            if (IsInline && bytes > InlineReads.MaxBytes)
+                throw new ReadDeadlineException();
             var key = request.Keys[i];
             var pair = pairs.SkipsReads
                 ? BatchGetCollector.Omitted(key)
                 : PairOf(key, reader.Read(_keys[i].Span, View));
+            bytes += pair?.Value.Length ?? 0;
             if (pair is not null && !Scope.TryReserveRow(pairs.Add(pair)))
                 break;
         }

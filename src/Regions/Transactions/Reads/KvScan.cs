@@ -1,6 +1,4 @@
 using Google.Protobuf;
-using TiKvActors.Protocol.Errorpb;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Storage.Data;
@@ -10,20 +8,17 @@ namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>
 /// Scans transactional rows. A locked key becomes a pair with an error, and the scan continues behind it. A write
-/// conflict (isolation level RCCheckTS) ends the scan.
+/// conflict (isolation level RCCheckTS) ends the scan. It works in slices, between which the reader serves other scans.
 /// </summary>
 internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScope scope)
-    : SnapshotRead(request, request.Version, deadline, scope)
+    : RangeRead(request, deadline, scope)
 {
-    // A reverse scan's start is its exclusive upper bound, its end the inclusive lower one.
-    private readonly ByteString _first = RegionKeys.FromTxnKey(request.StartKey);
-    private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = new TxnKeyValidator(
-        request.Context,
-        scope.Mode
-    ).RegionRangesOf(
-        request.Reverse ? request.EndKey : request.StartKey,
-        request.Reverse ? request.StartKey : request.EndKey
-    );
+    private readonly ScanResponse _response = new();
+    private ScanPage? _page;
+
+    /// <summary>The region key at which the last slice has ended; null before that.</summary>
+    private ByteString? _pausedAt;
+    private long _values;
 
     /// <summary>
     /// The remaining space for values, after which pairs get an error instead. client-go reads the key of such a pair
@@ -31,46 +26,77 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
     /// </summary>
     private long _valueBytesLeft;
 
-    public override bool IsScan => true;
-
-    public override bool CanRunInline => request.Limit <= MaxInlineRows && !Context.NotFillCache;
-
-    public override ByteString PickKey(Random random) => _first;
-
-    public override bool MayReadAny(SortedKeys keys) => _parts.Any(part => keys.AnyIn(part.Start, part.End));
-
-    public override Error? CheckKeys(Region region) => RawRowScanner.CheckStart(region, _first, request.Reverse);
+    public override bool CanRunInline => Request.Limit <= MaxInlineRows && !Context.NotFillCache;
 
     protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
+        var page = _pausedAt is null ? Begin() : _page!;
+        var sliceEnd = IsInline ? TimeSpan.MaxValue : clock.Now + SliceTime;
+        foreach (var part in PartsIn(region, after: _pausedAt))
+        {
+            using var scanner = OpenScanner(snapshot, part, Request.KeyOnly, Request.Limit - (uint)page.Count);
+            while (page.Count < Request.Limit && scanner.MoveNext(maxKeys: 1) is not ScanStopReason.End and var step)
+            {
+                if (step == ScanStopReason.Row && !TryTake(page, scanner))
+                    return;
+                if (!IsTimeUp(scanner, sliceEnd, clock))
+                    continue;
+                _pausedAt = ByteString.CopyFrom(scanner.Key);
+                HasNextSlice = true;
+                return;
+            }
+        }
+
+        Respond(page);
+    }
+
+    /// <summary>Begins the response, without the rows of an inline attempt.</summary>
+    private ScanPage Begin()
+    {
         Scope.DiscardRows();
+        _response.Pairs.Clear();
+        _values = 0;
         _valueBytesLeft = Context is { RequestSource.Length: > 0, Sender: RequestSender.Client }
             ? Math.Min(Scope.MaxMemoryBytes, Scope.MaxResponseBytes) / 2
             : long.MaxValue;
-        var response = new ScanResponse();
-        var page = new ScanPage(response.Pairs, Scope.MaxResponseBytes, request.Reverse);
-        var isComplete = true;
-        foreach (var (start, end) in request.Reverse ? _parts.Reverse() : _parts)
+        _page = new ScanPage(_response.Pairs, Scope.MaxResponseBytes, Request.Reverse);
+        return _page;
+    }
+
+    /// <returns>False if the request is answered, because the page is full or the row has failed.</returns>
+    private bool TryTake(ScanPage page, SnapshotScanner scanner)
+    {
+        var row = scanner.Row;
+        if (row.Error is { Locked: null })
         {
-            using var scanner = new SnapshotScanner(
-                snapshot,
-                View,
-                KeyRanges.MaxStart(start, region.StartKey).Span,
-                KeyRanges.MinEnd(end, region.EndKey).Span,
-                request.Reverse,
-                request.KeyOnly,
-                !Context.NotFillCache,
-                request.Limit - (uint)page.Count,
-                Cleared,
-                AppliedIndex
-            );
-            isComplete = Fill(page, scanner);
-            if (!isComplete)
-                break;
+            FailKey(row.Error);
+            return false;
         }
 
-        if (!isComplete && page.ResumeKey is null)
-            return;
+        if (row.Error is null && Request.SampleStep > 1)
+        {
+            var isSample = _values % Request.SampleStep == 0;
+            _values++;
+            if (!isSample)
+                return true;
+        }
+
+        var pair = new KvPair { Key = RequestKeyOf(scanner) };
+        if (row.Error is not null)
+            pair.Error = row.Error;
+        else if (row.Value!.Length > _valueBytesLeft)
+            pair = BatchGetCollector.Omitted(pair.Key);
+        else
+            pair.Value = row.Value;
+        _valueBytesLeft -= pair.Value.Length;
+        if (page.TryAdd(pair) && Scope.TryReserveRow(pair.CalculateSize()))
+            return true;
+        Respond(page);
+        return false;
+    }
+
+    private void Respond(ScanPage page)
+    {
         if (page is { ResumeKey: not null, Count: 0 })
         {
             // Not even one row fits. Fail: the client could repeat the scan forever without getting any further.
@@ -81,44 +107,7 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
             return;
         }
 
-        response.ResumeKey = page.ResumeKey ?? ByteString.Empty;
-        Scope.Respond(response);
-    }
-
-    /// <returns>False if the scan ends here, because the page is full or the request has failed.</returns>
-    private bool Fill(ScanPage page, SnapshotScanner scanner)
-    {
-        var values = 0L;
-        while (page.Count < request.Limit && scanner.MoveNext() == ScanStopReason.Row)
-        {
-            var row = scanner.Row;
-            if (row.Error is { Locked: null })
-            {
-                FailKey(row.Error);
-                return false;
-            }
-
-            if (row.Error is null && request.SampleStep > 1)
-            {
-                var isSample = values % request.SampleStep == 0;
-                values++;
-                if (!isSample)
-                    continue;
-            }
-            var pair = new KvPair { Key = UnsafeByteOperations.UnsafeWrap(Memcomparable.Decode(scanner.Key)) };
-            if (row.Error is not null)
-                pair.Error = row.Error;
-            else if (row.Value!.Length > _valueBytesLeft)
-                pair = BatchGetCollector.Omitted(pair.Key);
-            else
-                pair.Value = row.Value;
-            _valueBytesLeft -= pair.Value.Length;
-            if (!page.TryAdd(pair))
-                return false;
-            if (!Scope.TryReserveRow(pair.CalculateSize()))
-                break;
-        }
-
-        return true;
+        _response.ResumeKey = page.ResumeKey ?? ByteString.Empty;
+        Scope.Respond(_response);
     }
 }

@@ -1,0 +1,80 @@
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Mvcc;
+
+namespace TiKvActors.Regions.Transactions.Reads;
+
+/// <summary>
+/// Counts transactional rows in one bounded step. The count ends at its limit, when its time is up, or before the first
+/// lock. It then still collects the next locks, so that the client resolves them together.
+/// </summary>
+internal sealed class KvCount(ScanRequest request, TimeSpan deadline, RequestScope scope)
+    : RangeRead(request, deadline, scope)
+{
+    private const int MaxLockBytes = 32 << 10;
+
+    /// <summary>Longer than a slice, because the next step costs a round trip.</summary>
+    private static readonly TimeSpan _stepTime = 2 * SliceTime;
+
+    protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    {
+        var response = new ScanResponse { Count = new ScanCount() };
+        var stepEnd = clock.Now + _stepTime;
+        foreach (var part in PartsIn(region))
+        {
+            using var scanner = OpenScanner(snapshot, part, keysOnly: true, uint.CreateSaturating(Request.CountLimit));
+            Count(scanner, response, stepEnd, clock);
+            if (!response.Count.NextKey.IsEmpty)
+                break;
+        }
+
+        Scope.Respond(response);
+    }
+
+    private void Count(SnapshotScanner scanner, ScanResponse response, TimeSpan stepEnd, MonotonicClock clock)
+    {
+        var count = response.Count;
+        while (scanner.MoveNext(maxKeys: 1) is not ScanStopReason.End and var step)
+        {
+            if (scanner.Row.Error is not null)
+            {
+                count.NextKey = RequestKeyOf(scanner);
+                CollectLocks(scanner, response, stepEnd, clock);
+                return;
+            }
+
+            if (step == ScanStopReason.Row)
+                count.Rows++;
+            if (count.Rows == Request.CountLimit || IsTimeUp(scanner, stepEnd, clock))
+            {
+                count.NextKey = KeyRanges.After(RequestKeyOf(scanner));
+                return;
+            }
+        }
+    }
+
+    private void CollectLocks(SnapshotScanner scanner, ScanResponse response, TimeSpan stepEnd, MonotonicClock clock)
+    {
+        // The count may end before the locks beyond its limit, and must not wait for those.
+        var rowsLeft = Request.CountLimit - response.Count.Rows;
+        var bytes = 0;
+        do
+        {
+            if (scanner.Row is not { Value: null, Error: null })
+                rowsLeft--;
+            if (scanner.Row.Error is not { } error)
+                continue;
+            var pair = new KvPair { Key = RequestKeyOf(scanner), Error = error };
+            response.Pairs.Add(pair);
+            bytes += pair.CalculateSize();
+        } while (
+            rowsLeft > 0
+            && bytes < MaxLockBytes
+            && !IsTimeUp(scanner, stepEnd, clock)
+            && scanner.MoveNext(maxKeys: 1) != ScanStopReason.End
+        );
+        Scope.TryReserveRow(bytes);
+    }
+}
