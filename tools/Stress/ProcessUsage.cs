@@ -17,6 +17,10 @@ internal sealed class ProcessUsage
         }
     }
 
+    public IEnumerable<TimeSpan> CpuOfEach => _cpu.Values;
+
+    public IEnumerable<int> ProcessIds => _cpu.Keys;
+
     public List<long> MemoryBytes { get; } = [];
 
     /// <summary>Returns the CPU time since an earlier moment, without that of processes which have ended.</summary>

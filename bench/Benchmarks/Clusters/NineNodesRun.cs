@@ -155,7 +155,9 @@ internal sealed class NineNodesRun(NineNodesShape shape) : IAsyncDisposable
             Duration = time,
         };
         var turns = await Task.WhenAll(
-            _clients.Select(client => Turn.MeasureAsync(load, operationOf(client), ReadCpu, cancellation))
+            _clients.Select(client =>
+                Turn.MeasureAsync(load, operationOf(client), ReadCpu, readServers: null, cancellation)
+            )
         );
         // Each turn has divided the CPU time of all nodes by the operations of one client.
         var operationsPerCpuSecond = turns.Sum(turn => 1 / turn.Cpu.TotalSeconds);

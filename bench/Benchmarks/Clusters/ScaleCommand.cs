@@ -27,7 +27,8 @@ internal static class ScaleCommand
             """
             Measure what a byte and a request cost with a given amount of data
 
-            Starts three nodes with 1.5 GiB each in a temporary directory, which needs five times the size of the data. It loads,
+            First writes the data to one node by transactions, to show the bytes that reach the disk for each byte.
+            Then starts three nodes with 1.5 GiB each in a temporary directory, which needs five times the size of the data. It loads,
             overwrites and reads them, restarts a node, replaces one, backs up, and restores into a new cluster. It fails if a row
             is wrong, or if the checksums of replicas differ. Another process measures gets and timestamps beside each step.
 
@@ -54,7 +55,16 @@ internal static class ScaleCommand
                     cancellation
                 ).RunAsync();
                 output.Table(
-                    ["step", "seconds", "rate", "CPU of the nodes", "largest node", "get p99", "timestamp p99"],
+                    [
+                        "step",
+                        "seconds",
+                        "rate",
+                        "CPU of the nodes",
+                        "write amplification",
+                        "largest node",
+                        "get p99",
+                        "timestamp p99",
+                    ],
                     steps.Select(Cells)
                 );
                 output.Flush();
@@ -77,6 +87,9 @@ internal static class ScaleCommand
             FormattableString.Invariant($"{step.Time.TotalSeconds:N1}"),
             FormattableString.Invariant($"{step.Amount / step.Time.TotalSeconds:N1} {step.Unit}/s"),
             FormattableString.Invariant($"{step.Cpu.TotalMilliseconds / step.Amount:N2} ms/{step.Unit}"),
+            step is { Unit: "MB", WrittenBytes: > 0 }
+                ? FormattableString.Invariant($"{step.WrittenBytes / 1e6 / step.Amount:N1}")
+                : "-",
             FormattableString.Invariant($"{step.MemoryBytes / 1e6:N0} MB"),
             FormattableString.Invariant($"{step.Reads.GetP99.TotalMilliseconds:N0} ms"),
             FormattableString.Invariant($"{step.Reads.TimestampP99.TotalMilliseconds:N0} ms"),

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Globalization;
 using System.Runtime.InteropServices;
 using TiKvActors.Backup;
 using TiKvActors.Client;
@@ -13,6 +14,7 @@ namespace TiKvActors.Benchmarks.Clusters;
 /// <param name="Amount">The work that was done, in <paramref name="Unit"/>.</param>
 /// <param name="Cpu">The CPU time of all nodes.</param>
 /// <param name="MemoryBytes">The resident memory of the largest node afterwards.</param>
+/// <param name="WrittenBytes">What the nodes have written to their disks; 0 on other systems than Linux.</param>
 /// <param name="Reads">The reads of one other key that ran beside the step.</param>
 internal sealed record ScaleStep(
     string Name,
@@ -21,6 +23,7 @@ internal sealed record ScaleStep(
     TimeSpan Time,
     TimeSpan Cpu,
     long MemoryBytes,
+    long WrittenBytes,
     ReadProbe.Result Reads
 );
 
@@ -59,7 +62,14 @@ internal sealed class ScaleRun(
         try
         {
             using var backups = BackupLocation.Open(Path.Combine(directory.FullName, "backups"));
-            await UseClusterAsync(data, async (cluster, client) =>
+            await UseClusterAsync(data, nodes: 1, async (cluster, client) =>
+            {
+                await BulkStepAsync(cluster, "insert JSON (one node)", () => PutDocumentsAsync(client, _rows));
+                await StepAsync(cluster, "overwrite a third", megabytes / 3.0, "MB", () =>
+                    PutDocumentsAsync(client, _rows / 3)
+                );
+            });
+            await UseClusterAsync(data, nodes: 3, async (cluster, client) =>
             {
                 await BulkStepAsync(cluster, "load", () => LoadAsync(client));
                 await OverwriteAndReadAsync(cluster, client);
@@ -84,7 +94,7 @@ internal sealed class ScaleRun(
                         cancellation
                     ));
             });
-            await UseClusterAsync(data, async (cluster, client) =>
+            await UseClusterAsync(data, nodes: 3, async (cluster, client) =>
             {
                 await BulkStepAsync(cluster, "restore", () =>
                     client.Backups.RestoreAsync(backups, new() { Route = TransferRoute.Nodes }, cancellation)
@@ -98,10 +108,10 @@ internal sealed class ScaleRun(
         }
     }
 
-    /// <summary>Runs steps on three new nodes, with a fourth one that is not started.</summary>
-    private async Task UseClusterAsync(string data, Func<ProcessCluster, TikvClient, Task> steps)
+    /// <summary>Runs steps on new nodes. A cluster of three has a fourth one that is not started.</summary>
+    private async Task UseClusterAsync(string data, int nodes, Func<ProcessCluster, TikvClient, Task> steps)
     {
-        var options = ProcessCluster.Options(data, stores: 4, pds: 1) with
+        var options = ProcessCluster.Options(data, stores: nodes == 1 ? 1 : nodes + 1, pds: 1) with
         {
             Settings = ["tikv.resources.share=1", .. settings],
         };
@@ -109,7 +119,7 @@ internal sealed class ScaleRun(
         try
         {
             cluster.LimitMemory();
-            await Task.WhenAll(cluster.Nodes.Take(3).Select(StartAsync));
+            await Task.WhenAll(cluster.Nodes.Take(nodes).Select(StartAsync));
             await cluster.ServesAsync(cancellation);
             await using var client = await cluster.ConnectAsync(_options, cancellation);
             using var probe = await ReadProbe.StartAsync(cluster.Endpoints, messages, cancellation);
@@ -131,6 +141,48 @@ internal sealed class ScaleRun(
             var rows = numbers.Select(row => new RawKeyValue(KeyOf(row), ValueOf(row))).ToAsyncEnumerable();
             await client.Imports.LoadAsync(rows, new() { Transactional = true }, cancellation);
         }
+    }
+
+    /// <summary>Writes rows by transactions, in random key order.</summary>
+    private Task PutDocumentsAsync(TikvClient client, int rows)
+    {
+        const int RowsPerTransaction = 200;
+        var callers = new ParallelOptions { MaxDegreeOfParallelism = 8, CancellationToken = cancellation };
+        return Parallel.ForEachAsync(
+            Enumerable.Range(0, rows).Chunk(RowsPerTransaction),
+            callers,
+            async (numbers, token) =>
+            {
+                using var transaction = await client.Transactions.BeginAsync(cancellationToken: token);
+                foreach (var row in numbers)
+                    await transaction.PutAsync($"doc-{HashCode.Combine(row):x8}-{row:D11}", NewDocument(), token);
+                await transaction.CommitAsync(token);
+            }
+        );
+    }
+
+    /// <summary>Returns text that compresses like JSON: the same names, with random values.</summary>
+    private byte[] NewDocument()
+    {
+        var pattern = """{"product":"################","customer":"########","price":####},"""u8;
+        var document = Random.Shared.GetItems("0123456789abcdef"u8, valueBytes);
+        for (var i = 0; i < document.Length; i++)
+        {
+            if (pattern[i % pattern.Length] is not (byte)'#' and var fixedByte)
+                document[i] = fixedByte;
+        }
+
+        return document;
+    }
+
+    private static long ReadWrittenBytes(int processId)
+    {
+        const string Field = "write_bytes: ";
+        var path = $"/proc/{processId}/io";
+        var line = File.Exists(path)
+            ? File.ReadLines(path).First(l => l.StartsWith(Field, StringComparison.Ordinal))
+            : null;
+        return line is null ? 0 : long.Parse(line[Field.Length..], CultureInfo.InvariantCulture);
     }
 
     private async Task OverwriteAndReadAsync(ProcessCluster cluster, TikvClient client)
@@ -209,10 +261,23 @@ internal sealed class ScaleRun(
     private async Task StepAsync(ProcessCluster cluster, string name, double amount, string unit, Func<Task> run)
     {
         var before = cluster.ReadUsage();
+        var writtenBefore = before.ProcessIds.ToDictionary(id => id, ReadWrittenBytes);
         var watch = Stopwatch.StartNew();
         var reads = await _probe!.MeasureAsync(run(), cancellation);
         var after = cluster.ReadUsage();
-        done(new ScaleStep(name, amount, unit, watch.Elapsed, after.CpuSince(before), after.MemoryBytes.Max(), reads));
+        var written = after.ProcessIds.Sum(id => ReadWrittenBytes(id) - writtenBefore.GetValueOrDefault(id));
+        done(
+            new ScaleStep(
+                name,
+                amount,
+                unit,
+                watch.Elapsed,
+                after.CpuSince(before),
+                after.MemoryBytes.Max(),
+                written,
+                reads
+            )
+        );
     }
 
     private IEnumerable<int> RandomRows() => Enumerable.Range(0, Requests).Select(_ => Random.Shared.Next(_rows));

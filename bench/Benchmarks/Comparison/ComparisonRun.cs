@@ -79,7 +79,13 @@ internal sealed class ComparisonRun(string etcdProgram, int rounds, TimeSpan tur
     )
     {
         var operation = await contender.OperationOfAsync(work.Request, cancellation);
-        return await Turn.MeasureAsync(work.Load(time), operation, () => CpuOf(contender), cancellation);
+        return await Turn.MeasureAsync(
+            work.Load(time),
+            operation,
+            () => CpuOf(contender),
+            readServers: null,
+            cancellation
+        );
     }
 
     /// <summary>

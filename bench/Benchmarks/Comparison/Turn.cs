@@ -8,15 +8,21 @@ namespace TiKvActors.Benchmarks.Comparison;
 /// <param name="Cpu">The CPU time for one operation.</param>
 internal sealed record Turn(double PerSecond, TimeSpan P99, TimeSpan Cpu)
 {
+    /// <summary>The busiest server's CPU time for one operation, which limits the rate on separate machines.</summary>
+    public TimeSpan BusiestCpu { get; private init; }
+
     /// <param name="readCpu">Returns the total CPU time of the processes that are measured.</param>
+    /// <param name="readServers">Returns the total CPU time of each server.</param>
     /// <exception cref="CommandException">An operation failed.</exception>
     public static async Task<Turn> MeasureAsync(
         LoadOptions load,
         LoadGenerator.Operation operation,
         Func<TimeSpan> readCpu,
+        Func<TimeSpan[]>? readServers,
         CancellationToken cancellation
     )
     {
+        var serversBefore = readServers?.Invoke() ?? [];
         var before = readCpu();
         var result = await LoadGenerator.RunAsync(load, LoadGenerator.Only(operation), null, cancellation);
         if (result.Errors.Any())
@@ -25,7 +31,11 @@ internal sealed record Turn(double PerSecond, TimeSpan P99, TimeSpan Cpu)
             throw new CommandException(ExitCode.Failed, $"{load.Workload}: operations failed: {errors}");
         }
 
-        return new Turn(result.PerSecond, result.Latencies.Percentile(0.99), (readCpu() - before) / result.Done);
+        var servers = serversBefore.Zip(readServers?.Invoke() ?? [], (earlier, later) => later - earlier);
+        return new Turn(result.PerSecond, result.Latencies.Percentile(0.99), (readCpu() - before) / result.Done)
+        {
+            BusiestCpu = servers.DefaultIfEmpty().Max() / result.Done,
+        };
     }
 
     /// <summary>Returns the median of each figure.</summary>
@@ -34,7 +44,10 @@ internal sealed record Turn(double PerSecond, TimeSpan P99, TimeSpan Cpu)
             Median.Of(turns.Select(t => t.PerSecond)),
             Median.Of(turns.Select(t => t.P99)),
             Median.Of(turns.Select(t => t.Cpu))
-        );
+        )
+        {
+            BusiestCpu = Median.Of(turns.Select(t => t.BusiestCpu)),
+        };
 
     /// <summary>Writes the figures as a property. Omits the CPU time if it was not measured.</summary>
     public void Write(Utf8JsonWriter json, string name)
@@ -44,6 +57,8 @@ internal sealed record Turn(double PerSecond, TimeSpan P99, TimeSpan Cpu)
         json.WriteNumber("p99Ms", Math.Round(P99.TotalMilliseconds, 3));
         if (Cpu > TimeSpan.Zero)
             json.WriteNumber("cpuMicroseconds", Math.Round(Cpu.TotalMicroseconds, 1));
+        if (BusiestCpu > TimeSpan.Zero)
+            json.WriteNumber("busiestServerMicroseconds", Math.Round(BusiestCpu.TotalMicroseconds, 1));
         json.WriteEndObject();
     }
 }

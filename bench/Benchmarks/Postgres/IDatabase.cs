@@ -9,6 +9,14 @@ internal interface IDatabase
     /// <returns>The number of rows.</returns>
     Task<int> ScanAsync(byte[] start, CancellationToken cancellation);
 
+    /// <returns>The number of keys that were found.</returns>
+    Task<int> BatchGetAsync(byte[][] keys, CancellationToken cancellation);
+
+    Task<long> CountAsync(byte[] start, byte[] end, CancellationToken cancellation);
+
+    /// <summary>Inserts a row under the first of four new keys, and an index entry for each of the others.</summary>
+    Task InsertAsync(byte[][] keys, byte[] value, CancellationToken cancellation);
+
     Task WriteAsync(byte[] key, byte[] value, CancellationToken cancellation);
 
     /// <summary>Reads two accounts, one after the other, and writes both. Starts again after a conflict.</summary>

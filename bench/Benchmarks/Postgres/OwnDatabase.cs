@@ -34,6 +34,27 @@ internal sealed class OwnDatabase(ITransactionClient transactions) : IDatabase
         return await snapshot.ScanAsync(start, LoadGenerator.EndKey, _scan, cancellation).CountAsync(cancellation);
     }
 
+    public async Task<int> BatchGetAsync(byte[][] keys, CancellationToken cancellation)
+    {
+        var values = await transactions.BatchGetAsync(Array.ConvertAll(keys, key => (TikvBytes)key), cancellation);
+        return values.Count(value => value is not null);
+    }
+
+    public Task<long> CountAsync(byte[] start, byte[] end, CancellationToken cancellation) =>
+        transactions.CountAsync(new KeyRange(start, end), null, cancellation);
+
+    public Task InsertAsync(byte[][] keys, byte[] value, CancellationToken cancellation)
+    {
+        return transactions.RunAsync(RunAsync, null, cancellation);
+
+        async Task RunAsync(ITransaction transaction)
+        {
+            await transaction.InsertAsync(keys[0], value, cancellation);
+            foreach (var entry in keys.Skip(1))
+                await transaction.PutAsync(entry, keys[0], cancellation);
+        }
+    }
+
     public Task WriteAsync(byte[] key, byte[] value, CancellationToken cancellation) =>
         transactions.RunAsync(transaction => transaction.PutAsync(key, value, cancellation), null, cancellation);
 

@@ -87,6 +87,9 @@ internal sealed class OwnServers : IAsyncDisposable
     public TimeSpan ReadCpu() =>
         Environment.CpuUsage.TotalTime + (_cluster?.ReadUsage().CpuSince(new ProcessUsage([])) ?? TimeSpan.Zero);
 
+    /// <summary>Returns the CPU time of each server. That of an embedded node includes its client.</summary>
+    public TimeSpan[] ReadCpuOfEach() => _cluster is null ? [ReadCpu()] : [.. _cluster.ReadUsage().CpuOfEach];
+
     public async ValueTask DisposeAsync()
     {
         if (_client is not null)

@@ -15,6 +15,13 @@ internal sealed class PostgresDatabase(NpgsqlDataSource pool) : IDatabase
     public async Task LoadAsync(CancellationToken cancellation)
     {
         await ExecuteAsync("CREATE TABLE accounts (k bytea PRIMARY KEY, v bytea NOT NULL)", [], cancellation);
+        await ExecuteAsync(
+            "CREATE TABLE items (k bytea PRIMARY KEY, a bytea, b bytea, c bytea, v bytea)",
+            [],
+            cancellation
+        );
+        foreach (var column in "abc")
+            await ExecuteAsync($"CREATE INDEX ON items ({column})", [], cancellation);
         await using var connection = await pool.OpenConnectionAsync(cancellation);
         await using (
             var copy = await connection.BeginBinaryImportAsync("COPY accounts FROM STDIN (FORMAT binary)", cancellation)
@@ -31,10 +38,31 @@ internal sealed class PostgresDatabase(NpgsqlDataSource pool) : IDatabase
     public Task<byte[]?> ReadAsync(byte[] key, CancellationToken cancellation) =>
         ExecuteAsync(Select, [key], cancellation);
 
-    public async Task<int> ScanAsync(byte[] start, CancellationToken cancellation)
+    public Task<int> ScanAsync(byte[] start, CancellationToken cancellation) =>
+        ReadRowsAsync(_scan, Parameter(start), cancellation);
+
+    public Task<int> BatchGetAsync(byte[][] keys, CancellationToken cancellation) =>
+        ReadRowsAsync(
+            "SELECT k, v FROM accounts WHERE k = ANY ($1)",
+            new NpgsqlParameter<byte[][]> { TypedValue = keys },
+            cancellation
+        );
+
+    public async Task<long> CountAsync(byte[] start, byte[] end, CancellationToken cancellation)
     {
-        await using var command = pool.CreateCommand(_scan);
+        await using var command = pool.CreateCommand("SELECT count(*) FROM accounts WHERE k >= $1 AND k < $2");
         command.Parameters.Add(Parameter(start));
+        command.Parameters.Add(Parameter(end));
+        return (long)(await command.ExecuteScalarAsync(cancellation))!;
+    }
+
+    public Task InsertAsync(byte[][] keys, byte[] value, CancellationToken cancellation) =>
+        ExecuteAsync("INSERT INTO items VALUES ($1, $2, $3, $4, $5)", [.. keys, value], cancellation);
+
+    private async Task<int> ReadRowsAsync(string sql, NpgsqlParameter argument, CancellationToken cancellation)
+    {
+        await using var command = pool.CreateCommand(sql);
+        command.Parameters.Add(argument);
         await using var reader = await command.ExecuteReaderAsync(cancellation);
         var rows = 0;
         while (await reader.ReadAsync(cancellation))

@@ -8,7 +8,8 @@ internal sealed record PostgresRow(string Shape, Workload Workload, int Callers)
 {
     public const string MarkdownHeader =
         "| shape | workload | callers | TiKvActors | PostgreSQL | ratio | range of the ratio "
-        + "| our CPU time per operation |\n| --- | --- | ---: | ---: | ---: | ---: | ---: | ---: |";
+        + "| our CPU time per operation | busiest server, ours | PostgreSQL's |\n"
+        + "| --- | --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |";
 
     public List<Turn> Ours { get; } = [];
 
@@ -29,6 +30,8 @@ internal sealed record PostgresRow(string Shape, Workload Workload, int Callers)
             $"{ours.PerSecond:N0} /s",
             .. ComparisonCells(),
             $"{ours.Cpu.TotalMicroseconds:N0} µs",
+            BusiestCell(Ours),
+            BusiestCell(Postgres),
         ];
         return $"| {string.Join(" | ", cells.Select(FormattableString.Invariant))} |";
     }
@@ -51,6 +54,13 @@ internal sealed record PostgresRow(string Shape, Workload Workload, int Callers)
         }
 
         json.WriteEndObject();
+    }
+
+    private static FormattableString BusiestCell(List<Turn> turns)
+    {
+        if (turns.TrueForAll(turn => turn.BusiestCpu == TimeSpan.Zero))
+            return $"-";
+        return $"{Turn.MedianOf(turns).BusiestCpu.TotalMicroseconds:N0} µs";
     }
 
     private FormattableString[] ComparisonCells()

@@ -62,9 +62,20 @@ internal sealed class PostgresRun
 
             async Task RunRoundAsync(PostgresRow row, TimeSpan duration)
             {
-                row.Ours.Add(await TakeTurnAsync(ours, row, duration, servers.ReadCpu, cancellation));
+                row.Ours.Add(
+                    await TakeTurnAsync(ours, row, duration, servers.ReadCpu, servers.ReadCpuOfEach, cancellation)
+                );
                 if (postgres is not null)
-                    row.Postgres.Add(await TakeTurnAsync(postgres, row, duration, () => TimeSpan.Zero, cancellation));
+                    row.Postgres.Add(
+                        await TakeTurnAsync(
+                            postgres,
+                            row,
+                            duration,
+                            () => TimeSpan.Zero,
+                            postgresServers!.ReadCpuOfEach,
+                            cancellation
+                        )
+                    );
             }
         }
         catch (Exception e) when (e is NpgsqlException or CommandException && cancellation.IsCancellationRequested)
@@ -83,10 +94,11 @@ internal sealed class PostgresRun
         PostgresRow row,
         TimeSpan duration,
         Func<TimeSpan> readCpu,
+        Func<TimeSpan[]> readServers,
         CancellationToken cancellation
     )
     {
         var load = row.Workload.Load(row.Callers, duration) with { Warmup = _runUp };
-        return Turn.MeasureAsync(load, row.Workload.OperationOn(database), readCpu, cancellation);
+        return Turn.MeasureAsync(load, row.Workload.OperationOn(database), readCpu, readServers, cancellation);
     }
 }

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Globalization;
 using System.Security.Cryptography;
 using Npgsql;
 using TiKvActors.Benchmarks.Comparison;
@@ -83,6 +84,41 @@ internal sealed class PostgresServers(PostgresInstallation installation) : IDisp
                 Enlist = false,
             }
         );
+    }
+
+    /// <summary>
+    /// Returns the CPU time of each server with all its processes; nothing on other systems than Linux.
+    /// </summary>
+    public TimeSpan[] ReadCpuOfEach()
+    {
+        if (!OperatingSystem.IsLinux())
+            return [];
+        var processes = Directory.GetDirectories("/proc").Select(ReadProcess).ToList();
+        return _directory
+            .GetDirectories()
+            .Select(data => File.ReadLines(Path.Combine(data.FullName, "postmaster.pid")).First())
+            .Order(StringComparer.Ordinal)
+            .Select(id =>
+                TimeSpan.FromMilliseconds(processes.Where(p => p.Id == id || p.Parent == id).Sum(p => p.Millis))
+            )
+            .ToArray();
+    }
+
+    /// <summary>Reads a process's CPU time, with that of its children that have ended: see proc_pid_stat(5).</summary>
+    private static (string Id, string Parent, long Millis) ReadProcess(string directory)
+    {
+        const int MillisPerTick = 10;
+        try
+        {
+            var fields = File.ReadAllText(Path.Combine(directory, "stat")).Split(") ")[^1].Split(' ');
+            var ticks = fields[11..15].Sum(field => long.Parse(field, CultureInfo.InvariantCulture));
+            return (Path.GetFileName(directory), fields[1], ticks * MillisPerTick);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // The process has ended, or the directory is not that of a process.
+            return ("", "", 0);
+        }
     }
 
     public void Dispose()

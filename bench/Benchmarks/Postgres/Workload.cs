@@ -8,6 +8,8 @@ namespace TiKvActors.Benchmarks.Postgres;
 internal sealed record Workload(string Id, string Title, Func<IDatabase, LoadGenerator.Operation> OperationOn)
 {
     public const int ScanLength = 50;
+    private const int BatchKeys = 20;
+    private const int CountedKeys = 10_000;
 
     public static IReadOnlyList<Workload> All { get; } =
     [
@@ -16,6 +18,10 @@ internal sealed record Workload(string Id, string Title, Func<IDatabase, LoadGen
         new("write", "write one key", database => database.WriteAsync),
         new("transfer", "transfer: read two, write both", Transfer),
         new("hot", "transfer with locks, one of 4 hot keys", HotTransfer),
+        new("batch", $"batch get of {BatchKeys} random keys", BatchGet),
+        new("count", "count 10,000 keys", Count),
+        // This comes last, because it adds keys between the accounts.
+        new("insert", "insert a row with three index entries", Insert),
     ];
 
     public LoadOptions Load(int callers, TimeSpan duration) =>
@@ -44,6 +50,35 @@ internal sealed record Workload(string Id, string Title, Func<IDatabase, LoadGen
             if (rows != ScanLength)
                 throw new CommandException(ExitCode.Failed, $"a scan returned {rows} rows instead of {ScanLength}");
         };
+
+    private static LoadGenerator.Operation BatchGet(IDatabase database) =>
+        async (_, _, cancellation) =>
+        {
+            var numbers = new HashSet<int>(BatchKeys);
+            while (numbers.Count < BatchKeys)
+                numbers.Add(Random.Shared.Next(Accounts.Count));
+            if (await database.BatchGetAsync([.. numbers.Select(LoadGenerator.Key)], cancellation) != BatchKeys)
+                throw new CommandException(ExitCode.Failed, "a batch get did not find all its keys");
+        };
+
+    private static LoadGenerator.Operation Count(IDatabase database) =>
+        async (_, _, cancellation) =>
+        {
+            var first = Random.Shared.Next(Accounts.Count - CountedKeys);
+            var rows = await database.CountAsync(
+                LoadGenerator.Key(first),
+                LoadGenerator.Key(first + CountedKeys),
+                cancellation
+            );
+            if (rows != CountedKeys)
+                throw new CommandException(ExitCode.Failed, $"a count returned {rows} instead of {CountedKeys}");
+        };
+
+    private static LoadGenerator.Operation Insert(IDatabase database) =>
+        (_, value, cancellation) => database.InsertAsync([NewKey(), NewKey(), NewKey(), NewKey()], value, cancellation);
+
+    private static byte[] NewKey() =>
+        [.. Accounts.RandomColdKey(), .. BitConverter.GetBytes(Random.Shared.NextInt64())];
 
     private static LoadGenerator.Operation Transfer(IDatabase database) =>
         (key, _, cancellation) =>
