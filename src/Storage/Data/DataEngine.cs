@@ -53,16 +53,20 @@ internal sealed partial class DataEngine : IDataEngine
             .Database(settings)
             .SetWalRecoveryMode(Recovery.PointInTime)
             .TrackAndVerifyWals();
-        var familyOptions = EngineOptions.Family(settings, cache).FilterWriteBuffers();
         _damage = new CorruptionMarker(path);
-        familyOptions.SetDisableAutoCompactions(_damage.ExistedAtOpen ? 1 : 0);
         var expiry = new ExpiryFilter();
-        expiry.AddTo(familyOptions);
+        ColumnFamilyOptions OptionsOf(ColumnFamily family)
+        {
+            var familyOptions = EngineOptions.DataFamily(family, settings, cache);
+            expiry.AddTo(familyOptions);
+            return familyOptions.SetDisableAutoCompactions(_damage.ExistedAtOpen ? 1 : 0);
+        }
+
         _db = EngineOptions.Open(
             databaseOptions.WithoutPreallocation(),
             path,
-            familyOptions,
-            [.. families.Select(ColumnFamilies.NameOf)]
+            OptionsOf(ColumnFamily.Default),
+            families.Except([ColumnFamily.Default]).Select(family => (ColumnFamilies.NameOf(family), OptionsOf(family)))
         );
         try
         {

@@ -18,17 +18,20 @@ internal static class EngineOptions
     public const int StallLevel0Files = 36;
     public const long StallPendingBytes = 256L << 30;
 
+    /// <summary>RocksDB's default.</summary>
+    private const int Level0FilesPerCompaction = 4;
+
     private const int TableFormatVersion = 5;
     private const int BytesPerSync = 1 << 20;
 
     /// <summary>RocksDB's <c>kExceptHistogramOrTimers</c>, a level of statistics.</summary>
     private const int ExceptHistogramOrTimers = 1;
 
-    // The upper two levels are rewritten soon, so compressing them isn't worth the time.
+    // With dynamic level sizes, only a very large database reaches the last entry.
     private static readonly Compression[] _compressionPerLevel =
     [
-        Compression.No,
-        Compression.No,
+        Compression.Lz4,
+        Compression.Lz4,
         Compression.Lz4,
         Compression.Lz4,
         Compression.Lz4,
@@ -86,6 +89,26 @@ internal static class EngineOptions
             .SetCompressionPerLevel(_compressionPerLevel, (ulong)_compressionPerLevel.Length);
 
     /// <summary>
+    /// Returns the options of one of the data engine's column families. Most bytes are values, so the default CF gets
+    /// the buffer space that locks and region states don't need. Compare the sections rocksdb.*cf of TiKV's settings.
+    /// </summary>
+    public static ColumnFamilyOptions DataFamily(ColumnFamily family, EngineSettings settings, SharedBlockCache cache)
+    {
+        var share = family switch
+        {
+            ColumnFamily.Default => 2.5,
+            ColumnFamily.Write => 1,
+            _ => 0.25,
+        };
+        var bufferBytes = (ulong)(share * settings.WriteBufferBytes);
+        return Family(settings, cache)
+            .SetWriteBufferSize(bufferBytes)
+            // Each compaction of level 0 rewrites the whole base level, so that should be no larger than level 0.
+            .SetMaxBytesForLevelBase(Level0FilesPerCompaction * bufferBytes)
+            .FilterWriteBuffers();
+    }
+
+    /// <summary>
     /// Makes each log record the length of the previous one. Without that, recovery doesn't notice if an older log has
     /// lost whole records at its end, and continues with the newer log.
     /// </summary>
@@ -137,7 +160,7 @@ internal static class EngineOptions
     /// <summary>
     /// Gives each write buffer a Bloom filter, so that a get doesn't search the buffers for a key in an SST file.
     /// </summary>
-    public static ColumnFamilyOptions FilterWriteBuffers(this ColumnFamilyOptions options) =>
+    private static ColumnFamilyOptions FilterWriteBuffers(this ColumnFamilyOptions options) =>
         options.Set("memtable_whole_key_filtering=true;memtable_prefix_bloom_size_ratio=0.01");
 
     /// <summary>Sets options by name. RocksDB's C API doesn't have a function for each one.</summary>
@@ -148,7 +171,8 @@ internal static class EngineOptions
         return options;
     }
 
-    /// <param name="families">The names of the column families. "default" exists even if it is not among them.</param>
+    /// <param name="familyOptions">The options of the column family "default".</param>
+    /// <param name="families">The other column families.</param>
     /// <exception cref="RocksDbException">The disk failed, or RocksDB found damage.</exception>
     /// <exception cref="CorruptionException">There is damage that RocksDB doesn't detect.</exception>
     [SuppressMessage("Usage", "CA1816", Justification = "The finalizer of RocksDb must never run.")]
@@ -156,7 +180,7 @@ internal static class EngineOptions
         DbOptions options,
         string path,
         ColumnFamilyOptions familyOptions,
-        params string[] families
+        params IEnumerable<(string Name, ColumnFamilyOptions Options)> families
     )
     {
         // RocksDB would create the directory readable for all users, as it does with its files.
@@ -165,8 +189,8 @@ internal static class EngineOptions
         ManifestTruncationDetector.Check(path);
         SyncWatermark.Check(options, path, familyOptions);
         var descriptors = new RocksDbSharp.ColumnFamilies(familyOptions);
-        foreach (var name in families)
-            descriptors.Add(name, familyOptions);
+        foreach (var family in families)
+            descriptors.Add(family.Name, family.Options);
         var db = RocksDb.Open(options, path, descriptors);
         // An engine that is never closed stays open. The finalizer would close it in spite of its snapshots and
         // cursors, and crash.
