@@ -91,7 +91,7 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
             await Programs.RunTkvAsync(0, [.. add, _folder.Path]);
         }
 
-        var log = await cluster.TryAsync("backup", "log", "start", "changes", local);
+        var log = await cluster.TryAsync("backup", "log", "start", local);
         Assert.Contains("the PD nodes don't share the directory", log.Error);
         Assert.Empty(Directory.GetFileSystemEntries(_folder.Path));
     }

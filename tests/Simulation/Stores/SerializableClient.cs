@@ -227,14 +227,14 @@ internal sealed class SerializableClient : TransactionClient
             if (options.Reverse)
                 range.Reverse();
             else if (_world.Chance(0.5))
-                await CheckCountAsync(new KeyRange(range[0], range[^1] + "~"), options.Limit, pairs.Count);
+                await CheckCountAsync(new(range[0], range[^1] + "~"), options.Limit, pairs.Count);
             var count = pairs.Count == options.Limit ? range.IndexOf(pairs[^1].KeyString) + 1 : range.Count;
             foreach (var key in range.Take(count))
                 Note(key, Text(pairs.Find(pair => pair.KeyString == key).Value));
         }
 
         /// <summary>A wrong count becomes the read of a value that nobody has written.</summary>
-        private async Task CheckCountAsync(KeyRange range, int? limit, int expected)
+        private async Task CheckCountAsync(TiKvActors.Client.KeyRange range, int? limit, int expected)
         {
             var count = await transaction.CountAsync(range, limit);
             if (count != expected)
