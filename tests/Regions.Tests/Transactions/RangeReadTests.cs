@@ -1,12 +1,14 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
+using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Transactions.Reads;
 using TiKvActors.Storage.Mvcc;
 
 namespace TiKvActors.Regions.Tests.Transactions;
 
-/// <summary>Tests long scans and counts. Only the keys in the middle have values.</summary>
+/// <summary>Tests reads of many keys. Only the keys in the middle have values.</summary>
 public sealed class RangeReadTests : IResponder, IDisposable
 {
     private const int Deleted = 20_000;
@@ -60,14 +62,38 @@ public sealed class RangeReadTests : IResponder, IDisposable
         var start = ByteString.Empty;
         do
         {
-            var count = Run(new ScanRequest { StartKey = start, CountLimit = limit - rows }).Count;
-            rows += count.Rows;
-            start = count.NextKey;
+            var step = Run(new ScanRequest { StartKey = start, CountLimit = limit - rows });
+            rows += step.Count;
+            start = step.CountEnd;
             steps++;
         } while (rows < limit && !start.IsEmpty);
         Assert.Equal(expected, rows);
         Assert.InRange(steps, 10, 100);
     }
+
+    [Theory]
+    [InlineData(10, true)]
+    [InlineData(InlineReads.MaxBytes, false)]
+    public void Batch_get_runs_inline_unless_its_values_are_large(int valueBytes, bool isInline)
+    {
+        var request = new BatchGetRequest { Context = new Context(), Version = 20 };
+        foreach (var key in new[] { "a", "b", "c" })
+        {
+            _rows.Put(key, 10, 11, new string('v', valueBytes));
+            request.Keys.Add(ByteString.CopyFromUtf8(key));
+        }
+
+        var read = new KvBatchGet(request, TimeSpan.MaxValue, NewScope());
+        var left = new InlineReads(_rows.Snapshot, _clock).Respond([new ReadTask(read, new Region())]);
+        Assert.Equal(isInline, left.Count == 0);
+        using var snapshot = _rows.Snapshot();
+        foreach (var task in left)
+            ReadExecutor.Execute(task, snapshot, _clock);
+        var pairs = Assert.IsType<BatchGetResponse>(Assert.Single(_responses)).Pairs;
+        Assert.Equal([valueBytes, valueBytes, valueBytes], pairs.Select(pair => pair.Value.Length));
+    }
+
+    private RequestScope NewScope() => new(this, APIVersion.V1, int.MaxValue, IRegionEventListener.None);
 
     private static string Key(int number) => $"key{number:D5}";
 
@@ -78,7 +104,7 @@ public sealed class RangeReadTests : IResponder, IDisposable
     {
         request.Context = new Context();
         request.Version = 20;
-        var scope = new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEventListener.None);
+        var scope = NewScope();
         RangeRead read =
             request.CountLimit > 0
                 ? new KvCount(request, TimeSpan.MaxValue, scope)

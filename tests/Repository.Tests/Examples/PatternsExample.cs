@@ -24,7 +24,9 @@ internal static class PatternsExample
         var newestFirst = new ScanOptions { Limit = 1, Reverse = true };
         var first = await snapshot.ScanObjectPageAsync<string>(orders, null, newestFirst);
         var second = await snapshot.ScanObjectPageAsync<string>(orders, first.ContinuationToken, newestFirst);
+        long total = await snapshot.CountAsync(orders);
         // end
+        Assert.Equal(2, total);
         Assert.Equal(("pears", null), (second.Items.Single().Value, second.ContinuationToken));
 
         Assert.Single(await Task.WhenAll(Enumerable.Range(0, 8).Select(i => BookAsync(client, $"{i}"))), won => won);

@@ -104,15 +104,15 @@ internal sealed class RangeCount(TxnContext cluster, Snapshot snapshot, Cancella
                 .TryResolveLocksAsync(call, [page.Error, .. page.Pairs.Select(p => p.Error)])
                 .ConfigureAwait(false);
             // Without progress, the step keeps its deadline and its backoff.
-            if (hadLocks && (page.Count is null || page.Count.NextKey == start))
+            if (hadLocks && (!page.HasCount || page.CountEnd == start))
                 return null;
             size.RecordPage(page.Pairs);
-            var step = page.Count ?? CountOf(page, pageRows);
-            var rows = counted.Rows + (long)step.Rows;
-            counted = new CountedRange(rows, rows == limit ? step.NextKey : null);
+            var step = page.HasCount ? page : CountOf(page, pageRows);
+            var rows = counted.Rows + (long)step.Count;
+            counted = new CountedRange(rows, rows == limit ? step.CountEnd : null);
             if (rows == limit)
                 return range.End;
-            return step.NextKey.IsEmpty ? end : step.NextKey;
+            return step.CountEnd.IsEmpty ? end : step.CountEnd;
 
             ScanRequest NewRequest() =>
                 new()
@@ -128,11 +128,11 @@ internal sealed class RangeCount(TxnContext cluster, Snapshot snapshot, Cancella
         }
     }
 
-    private static ScanCount CountOf(ScanResponse page, uint pageRows) =>
+    private static ScanResponse CountOf(ScanResponse page, uint pageRows) =>
         new()
         {
-            Rows = (ulong)page.Pairs.Count,
-            NextKey = page.Pairs.Count < pageRows ? ByteString.Empty : KeyRanges.After(page.Pairs[^1].Key),
+            Count = (ulong)page.Pairs.Count,
+            CountEnd = page.Pairs.Count < pageRows ? ByteString.Empty : KeyRanges.After(page.Pairs[^1].Key),
         };
 
     private Call NextCall() => cluster.Start("count", RetrySafety.Read, cancellation);

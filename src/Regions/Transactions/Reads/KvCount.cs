@@ -20,13 +20,13 @@ internal sealed class KvCount(ScanRequest request, TimeSpan deadline, RequestSco
 
     protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
-        var response = new ScanResponse { Count = new ScanCount() };
+        var response = new ScanResponse { Count = 0 };
         var stepEnd = clock.Now + _stepTime;
         foreach (var part in PartsIn(region))
         {
             using var scanner = OpenScanner(snapshot, part, keysOnly: true, uint.CreateSaturating(Request.CountLimit));
             Count(scanner, response, stepEnd, clock);
-            if (!response.Count.NextKey.IsEmpty)
+            if (!response.CountEnd.IsEmpty)
                 break;
         }
 
@@ -35,21 +35,20 @@ internal sealed class KvCount(ScanRequest request, TimeSpan deadline, RequestSco
 
     private void Count(SnapshotScanner scanner, ScanResponse response, TimeSpan stepEnd, MonotonicClock clock)
     {
-        var count = response.Count;
         while (scanner.MoveNext(maxKeys: 1) is not ScanStopReason.End and var step)
         {
             if (scanner.Row.Error is not null)
             {
-                count.NextKey = RequestKeyOf(scanner);
+                response.CountEnd = RequestKeyOf(scanner);
                 CollectLocks(scanner, response, stepEnd, clock);
                 return;
             }
 
             if (step == ScanStopReason.Row)
-                count.Rows++;
-            if (count.Rows == Request.CountLimit || IsTimeUp(scanner, stepEnd, clock))
+                response.Count++;
+            if (response.Count == Request.CountLimit || IsTimeUp(scanner, stepEnd, clock))
             {
-                count.NextKey = KeyRanges.After(RequestKeyOf(scanner));
+                response.CountEnd = KeyRanges.After(RequestKeyOf(scanner));
                 return;
             }
         }
@@ -58,7 +57,7 @@ internal sealed class KvCount(ScanRequest request, TimeSpan deadline, RequestSco
     private void CollectLocks(SnapshotScanner scanner, ScanResponse response, TimeSpan stepEnd, MonotonicClock clock)
     {
         // The count may end before the locks beyond its limit, and must not wait for those.
-        var rowsLeft = Request.CountLimit - response.Count.Rows;
+        var rowsLeft = Request.CountLimit - response.Count;
         var bytes = 0;
         do
         {
