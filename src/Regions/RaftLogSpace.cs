@@ -1,3 +1,5 @@
+using TiKvActors.Protocol.Common;
+
 namespace TiKvActors.Regions;
 
 /// <summary>The disk space of all Raft logs of a store. All its peers share it. Thread-safe.</summary>

@@ -1,3 +1,5 @@
+using TiKvActors.Protocol.Common;
+
 namespace TiKvActors.Regions;
 
 /// <summary>Counters of a store's work since it was opened.</summary>

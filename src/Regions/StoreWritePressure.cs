@@ -1,3 +1,5 @@
+using TiKvActors.Protocol.Common;
+
 namespace TiKvActors.Regions;
 
 /// <summary>

@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Protocol.Serialization;

@@ -302,7 +302,7 @@ public sealed class DamagedLogTests : IDisposable
         Apply(1, 5);
         var older = CopiedLog("data");
         var bytesAtIndex5 = new FileInfo(older).Length;
-        Apply(6, 6, 2 * BufferBytes);
+        Apply(6, 6, 4 * BufferBytes);
         Apply(7, 10);
         var logs = Directory.GetFiles(Path.Combine(_store.Directory, "data"), "*.log").Order().ToList();
         Assert.Equal(2, logs.Count);

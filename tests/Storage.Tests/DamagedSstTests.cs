@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using Google.Protobuf;
 using RocksDbSharp;
 using TiKvActors.Storage.Data;
@@ -23,7 +24,7 @@ public sealed class DamagedSstTests : IDisposable
         using (var batch = Data.NewBatch())
         {
             for (var i = 0; i < Rows; i++)
-                batch.Put(ColumnFamily.Default, Key(i), new byte[1000]);
+                batch.Put(ColumnFamily.Default, Key(i), RandomNumberGenerator.GetBytes(1000));
             Data.Write(batch);
         }
 

@@ -1,4 +1,4 @@
-using TiKvActors.Regions;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Actors.Diagnostics;
 

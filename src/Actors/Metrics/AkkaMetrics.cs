@@ -3,7 +3,7 @@ using Akka.Cluster;
 using Akka.Event;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Network;
-using TiKvActors.Regions;
+using TiKvActors.Protocol.Common;
 using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Metrics;

@@ -3,8 +3,8 @@ using System.Globalization;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Placement;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Regions;
 
 namespace TiKvActors.Actors.Placement;
 

@@ -5,6 +5,7 @@ using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Network;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Health;

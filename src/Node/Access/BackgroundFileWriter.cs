@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using System.Threading.Channels;
 using TiKvActors.Actors.Diagnostics;
-using TiKvActors.Regions;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Node.Access;
 

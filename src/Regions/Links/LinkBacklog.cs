@@ -1,3 +1,5 @@
+using TiKvActors.Protocol.Common;
+
 namespace TiKvActors.Regions.Links;
 
 /// <summary>Tells senders how much waits in a link, and whether they may add to it. Thread-safe.</summary>

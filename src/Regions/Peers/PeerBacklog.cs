@@ -1,3 +1,4 @@
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Raft;
 

@@ -81,7 +81,8 @@ internal sealed partial class DataEngine
 
         var properties = GetProperty("rocksdb.aggregated-table-properties", family) ?? "";
         var raw = Read("raw key size") + Read("raw value size");
-        var stored = Read("data block size");
+        // The size of a range includes its share of filters and indexes, which is large if the rows compress well.
+        var stored = Read("data block size") + Read("filter block size") + Read("index block size[^=]*");
         var factor = raw > 0 && stored > 0 ? raw / stored : 1;
         lock (_expansionGate)
             _expansions[family] = (fileBytes, factor);

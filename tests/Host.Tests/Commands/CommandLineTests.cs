@@ -81,10 +81,7 @@ public class CommandLineTests(SharedPlayground cluster)
             .ToList();
         Assert.Equal([hashes[0], hashes[0], hashes[0]], hashes);
         Assert.Equal((3, "", "tkv: no such region: 999999\n"), await RunAsync("ctl", "region", "verify", "999999"));
-        Assert.Contains(
-            "has no replica on store 99",
-            (await RunAsync("ctl", "region", "replace-replica", id, "99")).Error
-        );
+        Assert.Contains("no such store: 99", (await RunAsync("ctl", "region", "replace-replica", id, "99")).Error);
     }
 
     [Fact]
@@ -1156,7 +1153,8 @@ public class CommandLineTests(SharedPlayground cluster)
     [InlineData("--limit 0", "txn", "scan", "--limit", "0")]
     [InlineData("raw frobnicate", "raw", "frobnicate")]
     [InlineData("ID abc: not a whole number", "ctl", "region", "show", "abc")]
-    [InlineData("ID 99999999999999999999: out of range", "ctl", "store", "show", "99999999999999999999")]
+    [InlineData("ID 99999999999999999999: out of range", "ctl", "region", "show", "99999999999999999999")]
+    [InlineData("store-3: expected an id, or a node's HOST:PORT", "ctl", "store", "remove", "store-3")]
     [InlineData("--clients abc: not a whole number", "bench", "put", "--clients", "abc")]
     [InlineData("--stores 1.5: not a whole number", "playground", "--stores", "1.5", "--pds", "1")]
     [InlineData("--pds x: not a whole number", "playground", "--pds", "x")]

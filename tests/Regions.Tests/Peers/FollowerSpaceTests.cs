@@ -1,4 +1,5 @@
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Regions.Links;
 

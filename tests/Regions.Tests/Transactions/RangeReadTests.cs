@@ -84,7 +84,7 @@ public sealed class RangeReadTests : IResponder, IDisposable
         }
 
         var read = new KvBatchGet(request, TimeSpan.MaxValue, NewScope());
-        var left = new InlineReads(_rows.Snapshot, _clock).Respond([new ReadTask(read, new Region())]);
+        var left = new InlineReads(() => _rows.Snapshot(), _clock).Respond([new ReadTask(read, new Region())]);
         Assert.Equal(isInline, left.Count == 0);
         using var snapshot = _rows.Snapshot();
         foreach (var task in left)

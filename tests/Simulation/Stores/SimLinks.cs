@@ -1,4 +1,5 @@
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Protocol.Serialization;
 using TiKvActors.Regions.Links;
@@ -25,7 +26,7 @@ internal sealed class SimLinks
             MemoryBytes = (48 << 20) / Scale,
         };
         _chunks = new ChunkAssembler(limits);
-        var queuedBytes = new Regions.AtomicCounter();
+        var queuedBytes = new AtomicCounter();
         var mailbox = store.NewMailbox();
         foreach (var to in store.Cluster.Stores.Where(other => other != store).Select(other => other.Id))
         {

@@ -1,4 +1,3 @@
-using Grpc.Core;
 using TiKvActors.Backup.Format;
 using TiKvActors.Client;
 using TiKvActors.Client.Transport;
@@ -96,7 +95,7 @@ internal sealed class SharedLocationProbe(BulkClient cluster, BackupScheduleSpec
             }
             catch (NodeUnreachableException e)
             {
-                return e.Status == StatusCode.FailedPrecondition ? e.Message : null;
+                return e.IsFailedPrecondition ? e.Message : null;
             }
         }
     }

@@ -40,6 +40,9 @@ internal sealed class NodeUnreachableException(string address, string reason, bo
     /// <summary>The gRPC status that the server returned; null if there is no connection, or if it broke.</summary>
     public Grpc.Core.StatusCode? Status { get; init; }
 
+    /// <summary>True if the node has understood the request, but lacks something that it needs for it.</summary>
+    public bool IsFailedPrecondition => Status == Grpc.Core.StatusCode.FailedPrecondition;
+
     /// <summary>True if the last attempt to connect succeeded, even if the connection was lost afterwards.</summary>
     public bool WasConnected { get; init; }
 }

@@ -1,7 +1,6 @@
 using System.CommandLine;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Commands.Common;
-using TiKvActors.Host.Commands.Nodes;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 

@@ -158,12 +158,7 @@ internal sealed class AdministrationService(ActorBridge actors) : Administration
     {
         if (request.Spec is { } log && BackupValidation.Validate(log) is null)
         {
-            var place = new BackupScheduleSpec
-            {
-                Location = log.Location,
-                KeyFile = log.KeyFile,
-                KeyVariable = log.KeyVariable,
-            };
+            var place = new BackupScheduleSpec { Location = log.Location };
             await RequireSharedAsync(place, context.CancellationToken).ConfigureAwait(false);
         }
 

@@ -6,7 +6,7 @@ using TiKvActors.Protocol.Common;
 using Member = TiKvActors.Protocol.MetaMembersResponse.Types.Member;
 using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 
-namespace TiKvActors.Host.Commands.Nodes;
+namespace TiKvActors.Host.Commands.Common;
 
 /// <summary>Changes the members of the meta group for a command, and reports the progress.</summary>
 /// <param name="timeout">How long to wait for each step.</param>

@@ -1,4 +1,4 @@
-namespace TiKvActors.Regions;
+namespace TiKvActors.Protocol.Common;
 
 /// <summary>A thread-safe counter.</summary>
 internal sealed class AtomicCounter
@@ -11,7 +11,7 @@ internal sealed class AtomicCounter
 }
 
 /// <summary>
-/// One peer's part of an <see cref="AtomicCounter"/>. Setting the same value again costs only a comparison.
+/// One owner's part of an <see cref="AtomicCounter"/>. Setting the same value again costs only a comparison.
 /// Single-threaded.
 /// </summary>
 internal sealed class CounterContribution(AtomicCounter total)
