@@ -11,7 +11,9 @@ internal static class NodeOutages
     /// <summary>Returns the reasons why a node can't serve; empty if none.</summary>
     public static IReadOnlyList<string> Of(TikvExtension node) => [.. Find(node).Select(outage => outage.Reason)];
 
-    /// <summary>Returns why the node is degraded; null if it isn't, or only has a full disk, and so isn't slow.</summary>
+    /// <summary>
+    /// Returns why the node is degraded; null if it isn't, or only has a full disk, and so isn't slow.
+    /// </summary>
     public static string? DegradationOf(TikvExtension node) =>
         node.Health.Verdict is { Cause: not HealthCause.DiskSpace } verdict
             ? $"the node is degraded: {SlowNodeChecks.Describe(verdict)}"

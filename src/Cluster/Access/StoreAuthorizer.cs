@@ -45,7 +45,9 @@ internal sealed class StoreAuthorizer(IStoreAuthorizerHost store)
             ? CheckByRegion(rules, caller, request, level, now)
             : AccessDecision.Deny(
                 request,
-                PermissionDenied.Text($"{caller.Title} may only make requests whose keys are all in one keyspace")
+                PermissionDenied.Text(
+                    $"{caller.Title} may only make requests whose keys are all in one keyspace; keys without one need admin"
+                )
             );
     }
 

@@ -6,7 +6,9 @@ namespace TiKvActors.Cluster.Membership;
 /// <summary>Decides how many members the meta group needs, and which running node gets the next one.</summary>
 internal static class PdMemberPlanner
 {
-    /// <summary>Returns the fewest members that survive as many failures as this many replicas, up to a limit.</summary>
+    /// <summary>
+    /// Returns the fewest members that survive as many failures as this many replicas, up to a limit.
+    /// </summary>
     public static int NeededFor(uint replicas) =>
         (int)Math.Clamp(replicas % 2 == 0 ? replicas - 1L : replicas, 1, JoinSettings.MaxMembers);
 

@@ -30,7 +30,9 @@ internal sealed class EmptyRangeTracker(EmptyRangeCache cache, ulong timestamp, 
         return _origin;
     }
 
-    /// <summary>Returns the bound at which the scan continues if a record is in an empty range; otherwise null.</summary>
+    /// <summary>
+    /// Returns the bound at which the scan continues if a record is in an empty range; otherwise null.
+    /// </summary>
     public byte[]? TrySkip(ReadOnlySpan<byte> versioned)
     {
         if (FindBound(versioned) is not { } bound)

@@ -41,6 +41,23 @@ public sealed class NoKeyspaceCommandTests(SharedPlayground cluster) : BackupTes
     }
 
     [Fact]
+    public async Task Command_that_finds_keys_in_DEFAULT_too_warns_of_those_that_it_leaves_out()
+    {
+        const string LeftOut = "has keys in this range too, which are left out";
+        var before = await _client.Admin.GetTimestampAsync();
+        await cluster.RunAsync(0, "txn", "put", "zebra/default", "value");
+
+        Assert.Contains(
+            LeftOut,
+            (await cluster.RunAsync(0, "backup", "create", $"{Location}", "--prefix=zebra")).Error
+        );
+        Assert.Contains(
+            LeftOut,
+            (await cluster.RunAsync(0, "ctl", "flashback", "--prefix=zebra", $"--to={before}")).Error
+        );
+    }
+
+    [Fact]
     public async Task Flashback_of_all_keys_stays_on_its_side_and_says_so()
     {
         var (name, tenant) = await cluster.CreateKeyspaceAsync();

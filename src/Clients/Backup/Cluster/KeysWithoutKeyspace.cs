@@ -18,6 +18,10 @@ internal sealed class KeysWithoutKeyspace(BulkClient cluster, TikvBytes start, T
         "keyspace DEFAULT has no such keys, but a client without a keyspace has written some: "
         + $"use --keyspace {KeyspaceKeys.NoKeyspace}";
 
+    public const string LeftOut =
+        "warning: a client without a keyspace has keys in this range too, which are left out: "
+        + $"for those, use --keyspace {KeyspaceKeys.NoKeyspace}";
+
     private readonly List<RowRange> _ranges = KeyspaceKeys
         .PartsOutside(ByteString.CopyFrom(start.Span), ByteString.CopyFrom(end.Span))
         .ConvertAll(part => new RowRange(KeyKind.Transactional, null, ByteString.Empty, part.Start, part.End));
@@ -39,19 +43,31 @@ internal sealed class KeysWithoutKeyspace(BulkClient cluster, TikvBytes start, T
         CancellationToken cancellation
     )
     {
-        if (cluster.ApiVersion != APIVersion.V2 || keyspace is not (null or "DEFAULT" or "0"))
+        if (!IsDefault(keyspace))
             return false;
         var inDefault = new[] { KeyKind.Raw, KeyKind.Transactional }
             .Select(kind => RowRange.Of(cluster.KeysOf(kind), "DEFAULT", start, end))
             .Where(range => range.IsOf(kinds));
-        return !await AnyAsync(inDefault) && await AnyAsync(_ranges);
-
-        ValueTask<bool> AnyAsync(IEnumerable<RowRange> ranges) =>
-            ranges
-                .SelectMany(range => timestamps.Select(timestamp => (Range: range, Timestamp: timestamp)))
-                .ToAsyncEnumerable()
-                .AnyAsync((read, token) => HasKeysAsync(read.Range, read.Timestamp, token), cancellation);
+        return !await AnyAsync(inDefault, timestamps, cancellation)
+            && await AnyAsync(_ranges, timestamps, cancellation);
     }
+
+    /// <summary>Like <see cref="AreOverlookedAsync"/>, but whether or not DEFAULT has keys in the range.</summary>
+    public async Task<bool> AreLeftOutAsync(string? keyspace, ulong[] timestamps, CancellationToken cancellation) =>
+        IsDefault(keyspace) && await AnyAsync(_ranges, timestamps, cancellation);
+
+    private bool IsDefault(string? keyspace) =>
+        cluster.ApiVersion == APIVersion.V2 && keyspace is null or "DEFAULT" or "0";
+
+    private ValueTask<bool> AnyAsync(
+        IEnumerable<RowRange> ranges,
+        ulong[] timestamps,
+        CancellationToken cancellation
+    ) =>
+        ranges
+            .SelectMany(range => timestamps.Select(timestamp => (Range: range, Timestamp: timestamp)))
+            .ToAsyncEnumerable()
+            .AnyAsync((read, token) => HasKeysAsync(read.Range, read.Timestamp, token), cancellation);
 
     private async ValueTask<bool> HasKeysAsync(RowRange range, ulong timestamp, CancellationToken cancellation)
     {

@@ -86,7 +86,12 @@ internal static class BackupPlan
             return;
         var outside = new KeysWithoutKeyspace(cluster, options.Start, options.End);
         if (!await outside.AreOverlookedAsync(options.Keyspace, options.Kinds, [timestamp], cancellation))
+        {
+            if (options.Keyspace is null && await outside.AreLeftOutAsync(null, [timestamp], cancellation))
+                options.OnNotice?.Invoke(KeysWithoutKeyspace.LeftOut);
             return;
+        }
+
         if (options.Keyspace is null)
             throw new InvalidRequestException($"the backup would be empty: {KeysWithoutKeyspace.Hint}");
         options.OnNotice?.Invoke(KeysWithoutKeyspace.Hint);

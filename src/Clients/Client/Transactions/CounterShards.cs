@@ -3,9 +3,9 @@ using Google.Protobuf;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// Chooses the shards to which a client's transactions add. A read scans every shard that was ever written, so a counter
-/// uses only as many as its contention needs. Its width doubles with each collision, and shrinks slightly with each
-/// addition. Thread-safe.
+/// Chooses the shards to which a client's transactions add. A read scans every shard that was ever written, so a
+/// counter uses only as many as its contention needs. Its width doubles with each collision, and shrinks slightly with
+/// each addition. Thread-safe.
 /// </summary>
 internal sealed class CounterShards(int minWidth, Func<double> nextRandom)
 {

@@ -12,7 +12,7 @@ internal static class NoKeyspaceHint
 
     /// <summary>Prints a message if only such clients have transactional keys in the range.</summary>
     /// <param name="keyspace">The keyspace that the user has named; null for the client's.</param>
-    public static async Task PrintAsync(
+    public static Task PrintAsync(
         TikvClient client,
         string? keyspace,
         KeyRange range,
@@ -21,6 +21,43 @@ internal static class NoKeyspaceHint
     )
     {
         keyspace ??= client.Cluster.Environment.Options.Keyspace;
+        return PrintIfAsync(
+            client,
+            range,
+            output,
+            $"tkv: {KeysWithoutKeyspace.Hint}",
+            (keys, now, token) => keys.AreOverlookedAsync(keyspace, KeyKinds.Transactional, [now], token),
+            cancellation
+        );
+    }
+
+    /// <summary>Prints a warning if such clients have keys in the range, or had some at an earlier timestamp.</summary>
+    public static Task WarnIfLeftOutAsync(
+        TikvClient client,
+        KeyRange range,
+        ulong earlier,
+        Output output,
+        CancellationToken cancellation
+    ) =>
+        PrintIfAsync(
+            client,
+            range,
+            output,
+            KeysWithoutKeyspace.LeftOut,
+            (keys, now, token) =>
+                keys.AreLeftOutAsync(client.Cluster.Environment.Options.Keyspace, [now, earlier], token),
+            cancellation
+        );
+
+    private static async Task PrintIfAsync(
+        TikvClient client,
+        KeyRange range,
+        Output output,
+        string message,
+        Func<KeysWithoutKeyspace, ulong, CancellationToken, Task<bool>> applies,
+        CancellationToken cancellation
+    )
+    {
         var cluster = new BulkClient(client);
         var outside = new KeysWithoutKeyspace(cluster, range.Start, range.End);
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
@@ -28,8 +65,8 @@ internal static class NoKeyspaceHint
         try
         {
             var now = await cluster.TimestampAsync(deadline.Token);
-            if (await outside.AreOverlookedAsync(keyspace, KeyKinds.Transactional, [now], deadline.Token))
-                output.Message($"tkv: {KeysWithoutKeyspace.Hint}");
+            if (await applies(outside, now, deadline.Token))
+                output.Message(message);
         }
         catch (PermissionDeniedException)
         {

@@ -12,7 +12,7 @@ namespace TiKvActors.Host.Commands.Common;
 /// <param name="timeout">How long to wait for each step.</param>
 internal sealed class PdMemberChanges(AdminApi admin, Output output, TimeSpan timeout, CancellationToken cancellation)
 {
-    private const string NoNode = "no other healthy node may run PD. Start one without --role store";
+    private const string NoNode = "no other healthy node may run PD. Add a node (with the default roles)";
 
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(250);
 
@@ -39,7 +39,9 @@ internal sealed class PdMemberChanges(AdminApi admin, Output output, TimeSpan ti
         return await CompleteAsync(members, newId, list => IsVoter(list, newId) && IsGone(list, oldId));
     }
 
-    /// <summary>Adds members until PD survives as many failures as the regions do. Warns if nodes are lacking.</summary>
+    /// <summary>
+    /// Adds members until PD survives as many failures as the regions do. Warns if nodes are lacking.
+    /// </summary>
     public async Task GrowAsync()
     {
         var needed = await CountNeededAsync();
@@ -91,7 +93,7 @@ internal sealed class PdMemberChanges(AdminApi admin, Output output, TimeSpan ti
             return () => RemoveAsync(member.Id);
         throw new CommandException(
             ExitCode.Failed,
-            $"{address} was not removed: PD needs {Plurals.Count(needed, "member")}, and {NoNode}"
+            $"{address} was not removed: PD needs {Plurals.Count(needed, "member")}, and {NoNode}, or lower max-replicas"
         );
     }
 
@@ -129,6 +131,7 @@ internal sealed class PdMemberChanges(AdminApi admin, Output output, TimeSpan ti
                 return isDone(members) ? null : Progress(members, subject);
             }
         );
+        output.Message($"PD has {Plurals.Count(members.Count(m => m.Role == Role.Voter), "voter")} now");
         return members;
     }
 

@@ -46,7 +46,9 @@ internal static class FlashbackCommand
             );
             var undo = await client.Backups.FlashbackAsync(range.Start, range.End, timestamp, cancellation);
             output.Message($"done; --to {undo} undoes it, until garbage collection passes that time (tkv ctl gc)");
-            if (parsed.GetValue(all) && client.Admin.ApiVersion == APIVersion.V2)
+            if (!parsed.GetValue(all))
+                await NoKeyspaceHint.WarnIfLeftOutAsync(client, range, timestamp, output, cancellation);
+            else if (client.Admin.ApiVersion == APIVersion.V2)
                 output.Message(
                     client.Cluster.IsOutsideOfKeyspaces
                         ? "--all has left out the keys of all keyspaces, and raw keys"
