@@ -49,6 +49,12 @@ internal static class NodeSettingList
         "akka.loglevel",
         "akka.stdout-logger-class",
         "tikv.monitoring.log-format",
+        // Only such a node has the plugins for an application's persistent actors.
+        "akka.persistence.journal.plugin",
+        "akka.persistence.journal.tikv.",
+        "akka.persistence.query.",
+        "akka.persistence.snapshot-store.plugin",
+        "akka.persistence.snapshot-store.tikv.",
     ];
 
     private static readonly ConcurrentDictionary<Assembly, (string Name, string Value)[]> _defaults = new();

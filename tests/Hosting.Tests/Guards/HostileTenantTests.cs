@@ -65,8 +65,6 @@ public sealed class HostileTenantTests(ITestOutputHelper print) : IAsyncLifetime
 
         var values = await _victim.Raw.BatchGetAsync(Enumerable.Repeat("large", 16));
         Assert.All(values, value => Assert.Equal(500_000, value?.Length));
-        // The attack has reached its limit.
-        Assert.Contains("max-responses-size", await unread[^1].Content.ReadAsStringAsync());
         // These 40 MB fit only after an eviction.
         var large = new RawBatchGetRequest
         {
@@ -80,21 +78,34 @@ public sealed class HostileTenantTests(ITestOutputHelper print) : IAsyncLifetime
 
         async Task FillMemoryAsync()
         {
-            foreach (var (keys, calls) in new[] { (10_000, 4), (150, 4), (20, 16), (2, 50), (2, 1) })
-            {
-                var get = new RawBatchGetRequest
+            foreach (var (keys, calls) in new[] { (10_000, 4), (150, 4), (20, 16), (2, 50) })
+                await SendUnreadAsync(keys, calls);
+            // On a slow machine, some calls expire before they hold any memory.
+            await Eventually.TrueAsync(
+                async () =>
                 {
-                    Context = context,
-                    Keys = { Enumerable.Repeat(Key('r', 1, "large"), keys) },
-                };
-                var body = WireBytes.Frame(get.ToByteArray());
-                var sends = Enumerable
-                    .Range(0, calls)
-                    .Select(_ =>
-                        http.SendAsync(Post("/tikvpb.Tikv/RawBatchGet", body), HttpCompletionOption.ResponseHeadersRead)
-                    );
-                unread.AddRange(await Task.WhenAll(sends));
-            }
+                    await SendUnreadAsync(keys: 2, calls: 2);
+                    await SendUnreadAsync(keys: 2, calls: 1);
+                    return (await unread[^1].Content.ReadAsStringAsync()).Contains("max-responses-size");
+                },
+                "the attack has reached its limit"
+            );
+        }
+
+        async Task SendUnreadAsync(int keys, int calls)
+        {
+            var get = new RawBatchGetRequest
+            {
+                Context = context,
+                Keys = { Enumerable.Repeat(Key('r', 1, "large"), keys) },
+            };
+            var body = WireBytes.Frame(get.ToByteArray());
+            var sends = Enumerable
+                .Range(0, calls)
+                .Select(_ =>
+                    http.SendAsync(Post("/tikvpb.Tikv/RawBatchGet", body), HttpCompletionOption.ResponseHeadersRead)
+                );
+            unread.AddRange(await Task.WhenAll(sends));
         }
     }
 
