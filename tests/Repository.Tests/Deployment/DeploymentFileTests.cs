@@ -76,6 +76,7 @@ public sealed class DeploymentFileTests
     [ProgramFact("helm")]
     public async Task Chart_refuses_to_leave_out_pods_with_volumes_unless_they_were_removed()
     {
+        using var cache = new TemporaryDirectory();
         await using var api = await StartKubernetesApiAsync(
             "data-tkv-2",
             "data-tkv-3",
@@ -93,11 +94,14 @@ public sealed class DeploymentFileTests
         async Task<string?> ErrorAsync(string values)
         {
             var (exitCode, _, error) = await Programs.TryAsync(
+                "env",
+                $"KUBECACHEDIR={cache.Path}",
                 "helm",
                 "template",
                 "tkv",
                 HelmRelease.Chart,
                 "--dry-run=server",
+                "--disable-openapi-validation",
                 "--namespace=shop",
                 $"--kube-apiserver={api.Urls.Single()}",
                 $"--set=tls.secretName=s,{values}"
@@ -113,13 +117,19 @@ public sealed class DeploymentFileTests
         builder.WebHost.UseUrls("http://127.0.0.1:0");
         builder.Logging.ClearProviders();
         var api = builder.Build();
-        var resource = new
-        {
-            name = "persistentvolumeclaims",
-            kind = "PersistentVolumeClaim",
-            namespaced = true,
-        };
-        api.MapGet("/api/v1", () => new { groupVersion = "v1", resources = new[] { resource } });
+        string[] groups = ["apps", "policy"];
+        string[] versions = ["v1"];
+        api.MapGet("/version", () => new
+            {
+                major = "1",
+                minor = "35",
+                gitVersion = "v1.35.0",
+            });
+        api.MapGet("/api", () => new { versions });
+        api.MapGet("/apis", () => new { groups = groups.Select(GroupOf) });
+        api.MapGet("/api/v1", () => ResourcesOf("PersistentVolumeClaim", "Service"));
+        api.MapGet("/apis/apps/v1", () => ResourcesOf("StatefulSet"));
+        api.MapGet("/apis/policy/v1", () => ResourcesOf("PodDisruptionBudget"));
         api.MapGet("/api/v1/namespaces/shop/persistentvolumeclaims", () => new
             {
                 apiVersion = "v1",
@@ -128,6 +138,20 @@ public sealed class DeploymentFileTests
             });
         await api.StartAsync();
         return api;
+
+        object GroupOf(string name) =>
+            new { name, versions = versions.Select(version => new { groupVersion = $"{name}/{version}", version }) };
+
+        static object ResourcesOf(params string[] kinds) =>
+            new
+            {
+                resources = kinds.Select(kind => new
+                {
+                    name = $"{kind.ToLowerInvariant()}s",
+                    kind,
+                    namespaced = true,
+                }),
+            };
     }
 
     [ProgramFact("helm")]
