@@ -10,6 +10,7 @@
 - name: Coding
   items:
     - href: coding/dotnet.md
+    - href: coding/tables.md
     - href: coding/patterns.md
     - href: coding/applications.md
     - href: coding/instances.md
@@ -61,6 +62,7 @@
     - href: internals/leases.md
     - href: internals/health.md
     - href: internals/serializable.md
+    - href: internals/tables.md
     - href: internals/lock-waits.md
     - href: internals/sst-files.md
     - href: internals/backup.md

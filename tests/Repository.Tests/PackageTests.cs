@@ -36,22 +36,26 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     }
 
     [Fact]
-    public async Task README_leads_from_a_new_web_project_to_a_stored_value_in_ten_lines()
+    public async Task README_leads_from_a_new_web_project_to_an_indexed_record_in_fifteen_lines()
     {
         var program = File.ReadAllText(Path.Combine(Checkout.Root, "README.md")).Split("```csharp\n")[1].Split("```")[
             0
         ];
-        Assert.InRange(2 + program.Split('\n', StringSplitOptions.RemoveEmptyEntries).Length, 3, 10);
+        Assert.InRange(2 + program.Split('\n', StringSplitOptions.RemoveEmptyEntries).Length, 3, 15);
         await feed.RunAsync(
             "dotnet new web -o hello --no-restore && cd hello && dotnet add package TiKvActors.Client --prerelease"
         );
         File.WriteAllText(feed.File("hello/Program.cs"), program.Replace("127.0.0.1:2379", feed.Endpoint));
         await using var web = await feed.StartAsync("hello", "--urls http://127.0.0.1:0");
         using var http = new HttpClient { BaseAddress = await UrlOfAsync(web) };
-        Assert.Equal("not found", await http.GetStringAsync("/hello"));
-        (await http.PutAsync("/hello/world", null)).EnsureSuccessStatusCode();
-        Assert.Equal("world", await http.GetStringAsync("/hello"));
-        Assert.Equal("world\n", await feed.RunAsync($"tools/tkv raw get hello --endpoint {feed.Endpoint}"));
+        Assert.Equal("[]", await http.GetStringAsync("/tags/figs"));
+        const string Note = """{"id":1,"text":"hello","tags":["figs"]}""";
+        (await http.PostAsJsonAsync("/", JsonElement.Parse(Note))).EnsureSuccessStatusCode();
+        Assert.Equal($"[{Note}]", await http.GetStringAsync("/tags/figs"));
+        Assert.Contains(
+            Note,
+            await feed.RunAsync($"tools/tkv txn scan --tuples --prefix '(\"table:note\")' --endpoint {feed.Endpoint}")
+        );
         Assert.DoesNotMatch("(?i)\"(Akka|RocksDB)", File.ReadAllText(feed.File("hello/obj/project.assets.json")));
     }
 
@@ -90,6 +94,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             health: Healthy
             unreadable: Thursday 2030-01-31
             deleted: 1, left: 0
+            table: Product { Name = Fig, Cents = 90 }
 
             """,
             await feed.RunAsync($"{name}/out/{name} {feed.Endpoint} {name}")
@@ -143,45 +148,21 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     }
 
     [Fact]
-    public async Task Web_sample_takes_lists_books_and_packs_orders_and_prints_traces()
+    public async Task Web_sample_starts_with_its_own_node()
     {
         await using var web = await feed.StartAsync(
-            feed.CopySample("WebApi"),
-            $"--urls http://127.0.0.1:0 --ConnectionStrings:Tikv={feed.Endpoint}"
+            feed.CopySample("Conduit"),
+            $"{NodeArguments()} --Tikv:DataDirectory=../conduit-data"
         );
         using var http = new HttpClient { BaseAddress = await UrlOfAsync(web) };
-        // Each order is requested twice concurrently.
-        var placed = await Task.WhenAll(Enumerable.Range(0, 16).Select(i => PlaceAsync($"cart {i / 2}")));
-        var numbers = placed.Distinct().OrderDescending().ToList();
-        Assert.Equal(8, numbers.Count);
-
-        var first = await http.GetFromJsonAsync<JsonElement>("/customers/ada/orders?size=5");
-        var second = await http.GetFromJsonAsync<JsonElement>(
-            $"/customers/ada/orders?page={first.GetProperty("next")}"
-        );
-        var listed = new[] { first, second }.SelectMany(page => page.GetProperty("orders").EnumerateArray());
-        Assert.Equal(numbers, listed.Select(order => order.GetProperty("number").GetInt64()));
-
-        var bookings = await Task.WhenAll(numbers.Select(n => http.PutAsync($"/deliveries/2030-01-31/{n}", null)));
-        Assert.Equal(2, bookings.Count(response => response.IsSuccessStatusCode));
-        Assert.Equal(HttpStatusCode.BadRequest, (await http.GetAsync("/customers/ada/orders?page=zzz")).StatusCode);
-        var incomplete = await http.PostAsJsonAsync("/customers/ada/orders", new { item = "figs" });
-        Assert.Equal(HttpStatusCode.BadRequest, incomplete.StatusCode);
-        await Eventually.TrueAsync(async () => await http.GetStringAsync("/packed") == "8", "all orders are packed");
-        Assert.Equal("Healthy", await http.GetStringAsync("/health"));
-        await web.PrintsAsync("tikv.region.id");
-
-        async Task<long> PlaceAsync(string reference)
-        {
-            var response = await http.PostAsJsonAsync("/customers/ada/orders", new { reference, item = "pears" });
-            var order = await response.EnsureSuccessStatusCode().Content.ReadFromJsonAsync<JsonElement>();
-            return order.GetProperty("number").GetInt64();
-        }
+        var user = JsonElement.Parse("""{"user": {"username": "ada", "email": "ada@x.org", "password": "secret"}}""");
+        Assert.Equal(HttpStatusCode.Created, (await http.PostAsJsonAsync("/api/users", user)).StatusCode);
+        Assert.Contains("ada", await http.GetStringAsync("/api/profiles/ada"));
     }
 
     [Theory]
     [InlineData("Notes")]
-    [InlineData("WebApi")]
+    [InlineData("Conduit")]
     public async Task Tests_of_a_sample_pass_in_parallel_and_leave_no_data_behind(string sample)
     {
         feed.CopySample(sample);

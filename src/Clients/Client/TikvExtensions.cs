@@ -327,7 +327,7 @@ public static class TikvExtensions
         CancellationToken cancellationToken = default
     ) => transactions.FindOutcomeAsync(commit.StartTimestamp, commit.PrimaryKey, cancellationToken);
 
-    private static T? ToObject<T>(IKeyReader reader, TikvBytes key, byte[]? value)
+    internal static T? ToObject<T>(IKeyReader reader, TikvBytes key, byte[]? value)
     {
         try
         {
@@ -343,7 +343,7 @@ public static class TikvExtensions
     private static Pair<T> ToObjectPair<T>(IKeyReader reader, Pair pair) =>
         new(pair.Key, ToObject<T>(reader, pair.Key, pair.Value));
 
-    private static void ThrowIfKeysOnly(ScanOptions? options)
+    internal static void ThrowIfKeysOnly(ScanOptions? options)
     {
         if (options is { KeysOnly: true })
             throw new InvalidRequestException("a scan with KeysOnly returns no objects: use ScanPrefixAsync");

@@ -49,7 +49,15 @@ internal static class TupleEncoding
         TryDecode(bytes) ?? throw new FormatException($"key {KeyText.Brief(bytes)} is not a tuple");
 
     /// <returns>Null if the bytes are not what <see cref="Encode"/> writes.</returns>
-    public static List<object?>? TryDecode(ReadOnlySpan<byte> bytes)
+    public static List<object?>? TryDecode(ReadOnlySpan<byte> bytes) =>
+        // An integer with leading zeros would be another key than its number, and invalid UTF-8 than its text.
+        TryReadParts(bytes) is { } parts
+        && bytes.SequenceEqual(Encode(parts))
+            ? parts
+            : null;
+
+    /// <summary>Like <see cref="TryDecode"/>, but faster, because it also accepts other encodings of a part.</summary>
+    public static List<object?>? TryReadParts(ReadOnlySpan<byte> bytes)
     {
         var parts = new List<object?>();
         var rest = bytes;
@@ -60,8 +68,7 @@ internal static class TupleEncoding
             parts.Add(part);
         }
 
-        // An integer with leading zeros would be another key than its number, and invalid UTF-8 than its text.
-        return bytes.SequenceEqual(Encode(parts)) ? parts : null;
+        return parts;
     }
 
     /// <returns>The part as another type; null unless both are integers.</returns>

@@ -20,6 +20,16 @@ public sealed class ContentionTests(SharedPlayground cluster, ITestOutputHelper 
     private static readonly TransactionOptions _serializable = new() { Isolation = TransactionIsolation.Serializable };
     private static readonly TransactionOptions _strictest = _serializable with { Pessimistic = true };
 
+    private static readonly TikvTable<Score> _scores = new("score", score => score.Item);
+    private static readonly TikvIndex<Score> _ranking = _scores.Index("points", score => new(score.Points));
+    private static readonly TikvTable<Vote> _votes = new("vote", vote => new(vote.Id));
+    private static readonly TikvIndex<Vote> _votesOf = _votes.Reference(
+        "score",
+        _scores,
+        vote => vote.Item,
+        OnDelete.Cascade
+    );
+
     /// <summary>Each body returns the number of commits that it has seen before its own.</summary>
     private static readonly Dictionary<
         string,
@@ -35,6 +45,7 @@ public sealed class ContentionTests(SharedPlayground cluster, ITestOutputHelper 
         ["scan and insert, pessimistic"] = ([_strictest], BookAsync),
         ["lock, scan and insert"] = ([_strictest, _pessimistic], LockAndBookAsync),
         ["add to a counter and read it"] = ([_serializable], AddAndReadAsync),
+        ["update a record and add a child"] = ([_optimistic], VoteAsync),
     };
 
     private readonly TupleKey _item = new("contention", Guid.NewGuid());
@@ -68,6 +79,35 @@ public sealed class ContentionTests(SharedPlayground cluster, ITestOutputHelper 
         return ExpectEachNumberOnceAsync(caller =>
             RunAsync(caller, modes[caller / 2 % modes.Length], transaction => body(transaction, _item))
         );
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Parent_is_deleted_beside_those_who_add_children()
+    {
+        var reader = _clients[0].Transactions;
+        await reader.RunAsync(transaction => _scores.PutAsync(transaction, new Score(_item, -1)));
+        var callers = Enumerable
+            .Range(0, Callers)
+            .Select(i => Assert.ThrowsAsync<ReferenceViolationException>(() => AddAsync(i)))
+            .ToList();
+        await Eventually.TrueAsync(async () => await _votesOf.CountAsync(reader, _item) > Callers, "votes exist");
+        await RunAsync(0, _optimistic, async transaction =>
+        {
+            await _scores.DeleteAsync(transaction, _item);
+            return 0;
+        });
+        await Task.WhenAll(callers);
+        Assert.InRange(_attempts, 1, 40);
+        Assert.False(await _votes.ScanAsync(reader).AnyAsync(vote => vote.Item == _item));
+        Assert.Equal(0, await _ranking.CountAsync(reader, new(-1)));
+
+        async Task AddAsync(int caller)
+        {
+            while (true)
+                await _clients[caller % 2]
+                    .Transactions.RunAsync(t => _votes.InsertAsync(t, new(Guid.NewGuid(), _item)));
+        }
     }
 
     [Fact]
@@ -155,6 +195,14 @@ public sealed class ContentionTests(SharedPlayground cluster, ITestOutputHelper 
         }
     }
 
+    private static async Task<long> VoteAsync(ITransaction transaction, TupleKey item)
+    {
+        var before = (await _scores.GetAsync(transaction, item))?.Points ?? 0;
+        await _scores.PutAsync(transaction, new Score(item, before + 1));
+        await _votes.InsertAsync(transaction, new Vote(Guid.NewGuid(), item));
+        return before;
+    }
+
     private static async Task<long> IncrementAsync(ITransaction transaction, TupleKey item)
     {
         var before = await transaction.GetObjectAsync<long>(item);
@@ -230,4 +278,8 @@ public sealed class ContentionTests(SharedPlayground cluster, ITestOutputHelper 
             return own;
         }
     }
+
+    private sealed record Score(TupleKey Item, long Points);
+
+    private sealed record Vote(Guid Id, TupleKey Item);
 }

@@ -35,6 +35,7 @@ internal static class PublishedProgram
         await host.StartAsync();
         await UseServicesAsync(host.Services);
         await UseTuplesAsync(host.Services.GetRequiredService<TikvClient>().Transactions);
+        await UseTablesAsync(host.Services.GetRequiredService<TikvClient>().Transactions);
         await host.StopAsync();
     }
 
@@ -101,6 +102,16 @@ internal static class PublishedProgram
 
         var health = await services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
         Console.WriteLine($"health: {health.Status}");
+    }
+
+    private static async Task UseTablesAsync(ITransactionClient transactions)
+    {
+        var before = new TikvTable<Product>("product", product => new(product.Name));
+        await transactions.RunAsync(transaction => before.InsertAsync(transaction, new Product("Fig", Cents: 90)));
+        var after = new TikvTable<Product>("product", product => new(product.Name));
+        var byPrice = after.UniqueIndex("price", product => new(product.Cents));
+        await byPrice.BuildAsync(transactions);
+        Console.WriteLine($"table: {await byPrice.GetAsync(transactions, new(90))}");
     }
 
     private static async Task UseTuplesAsync(ITransactionClient transactions)

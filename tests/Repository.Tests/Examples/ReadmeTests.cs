@@ -61,12 +61,12 @@ public class ReadmeTests(SharedPlayground cluster)
     }
 
     [Fact]
-    public async Task README_example_of_a_transaction_runs()
+    public async Task Examples_of_tables_run()
     {
-        await ReadmeTransaction.RunAsync(cluster.Endpoint);
-        await using var tikv = new TikvClient(cluster.Endpoint);
-        using var after = await tikv.Transactions.SnapshotAsync();
-        Assert.Equal([50, 100], await after.ScanObjectsAsync<int>("balance:").Select(pair => pair.Value).ToListAsync());
+        var console = new StringWriter { NewLine = "\n" };
+        await using var client = new TikvClient(cluster.Endpoint);
+        await TablesExample.RunAsync(client, console);
+        Assert.Equal("(1): goodbye\n", console.ToString());
     }
 
     [Fact]

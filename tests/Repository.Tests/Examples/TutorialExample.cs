@@ -30,7 +30,7 @@ internal static class TutorialExample
         });
 
         using var snapshot = await client.Transactions.SnapshotAsync();
-        console.WriteLine($"order {number} of {await snapshot.ScanPrefixAsync("order:").CountAsync()}");
+        console.WriteLine($"order {number} of {await snapshot.CountAsync(KeyRange.Prefix("order:"))}");
         // end
     }
 }

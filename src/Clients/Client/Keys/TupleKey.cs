@@ -67,7 +67,7 @@ public readonly record struct TupleKey
     {
         var part = Decode()[index];
         if (part is List<object?> nested)
-            part = new TupleKey(bytes: TupleEncoding.Encode(nested));
+            part = FromParts(nested);
         if (part is byte[] bytes && typeof(T) == typeof(TikvBytes))
             part = (TikvBytes)bytes;
         if (part is T exact)
@@ -82,7 +82,11 @@ public readonly record struct TupleKey
     /// <summary>Returns the tuple as the command line and the console show it: <c>("order", 42)</c>.</summary>
     public override string ToString() => TupleText.Format(Decode());
 
-    internal List<object?> Decode() => TupleEncoding.Decode(_bytes.Span);
+    internal static TupleKey FromParts(List<object?> parts) => new(bytes: TupleEncoding.Encode(parts));
+
+    internal List<object?> Decode() => TupleEncoding.TryReadParts(_bytes.Span)!;
+
+    internal TupleKey Concat(TupleKey rest) => new(bytes: (byte[])[.. _bytes.Span, .. rest._bytes.Span]);
 
     /// <param name="parts">Null if the only argument was the literal null.</param>
     private static byte[] Encode(TuplePart?[]? parts) =>

@@ -20,8 +20,11 @@ internal static class ContinuationToken
         var lastKey = bytes[1..];
         if (!RegionKeys.Contains(range.Start.Span, range.End.Span, lastKey))
             throw Invalid();
-        if (isReverse)
-            return range with { End = lastKey };
+        return isReverse ? range with { End = lastKey } : RestAfter(range, lastKey);
+    }
+
+    public static KeyRange RestAfter(KeyRange range, byte[] lastKey)
+    {
         // No key begins with one of the maximum length, and no bound may be longer.
         var next = lastKey.Length < RequestLimits.MaxKeyBytes ? [.. lastKey, 0] : KeyRanges.EndOfPrefix(lastKey);
         return next.Length > 0 ? range with { Start = next } : throw Invalid();

@@ -58,6 +58,15 @@ internal sealed class ReadSet(long maxBytes)
             Sort();
     }
 
+    public void Add(ReadRange range)
+    {
+        if (KeyRanges.IsBelow(range.End, range.Start))
+            return;
+        Insert(range);
+        if (_bytes > maxBytes)
+            Widen();
+    }
+
     /// <summary>Starts a scan. The caller updates its progress, and calls <see cref="EndScan"/>.</summary>
     public ScanProgress BeginScan(ReadRange range, bool isReverse)
     {
@@ -113,15 +122,6 @@ internal sealed class ReadSet(long maxBytes)
         foreach (var key in _unsorted)
             Add(ReadRange.Of(key));
         _unsorted.Clear();
-    }
-
-    private void Add(ReadRange range)
-    {
-        if (KeyRanges.IsBelow(range.End, range.Start))
-            return;
-        Insert(range);
-        if (_bytes > maxBytes)
-            Widen();
     }
 
     private void Insert(ReadRange range)

@@ -10,20 +10,30 @@ namespace TiKvActors.Client.Transactions;
 /// has the same effect as if it had run alone at that moment. See docs/internals/serializable.md.
 /// </summary>
 /// <param name="ranges">The ranges to check: ascending, and without overlaps.</param>
-internal sealed class ReadSetValidator(TxnContext cluster, TransactionSnapshot snapshot, List<ReadRange> ranges)
+internal sealed class ReadSetValidator(
+    TxnContext cluster,
+    TransactionSnapshot snapshot,
+    ReadSet reads,
+    List<ReadRange> ranges
+)
 {
     /// <summary>An estimate of the keys that the stores have to look at.</summary>
     public long Keys => snapshot.Reads.KeysRead;
 
     /// <returns>Null if the transaction prewrites every key that it has read, which protects these keys.</returns>
-    public static ReadSetValidator? Of(TxnContext cluster, TransactionSnapshot snapshot, WriteBuffer writes)
+    public static ReadSetValidator? Of(
+        TxnContext cluster,
+        TransactionSnapshot snapshot,
+        ReadSet reads,
+        WriteBuffer writes
+    )
     {
-        var unprotected = snapshot.Reads.Complete().Where(range => !range.IsOneKey || writes.Find(range.Start) is null);
+        var unprotected = reads.Complete().Where(range => !range.IsOneKey || writes.Find(range.Start) is null);
         // A store recognizes the transaction's own locks by the snapshot's timestamp, unless the snapshot has moved.
         if (snapshot.Current != snapshot.Start)
             unprotected = unprotected.SelectMany(range => WithoutOwnKeys(range, writes));
         var ranges = unprotected.ToList();
-        return ranges.Count == 0 ? null : new ReadSetValidator(cluster, snapshot, ranges);
+        return ranges.Count == 0 ? null : new ReadSetValidator(cluster, snapshot, reads, ranges);
     }
 
     /// <param name="commitTs">A timestamp that PD has issued after the last prewrite.</param>
@@ -117,7 +127,7 @@ internal sealed class ReadSetValidator(TxnContext cluster, TransactionSnapshot s
 
     private WriteConflictException Conflict(ByteString key, string verb, ulong commitTs)
     {
-        var range = snapshot.Reads.FindRangeOf(key);
+        var range = reads.FindRangeOf(key);
         var read = range.IsOneKey
             ? "which this one has read"
             : $"in the range {Describe(range)} that this one has read";

@@ -23,6 +23,11 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
     /// <summary>True if the timestamp is from the application, so that PD may not have reached it.</summary>
     internal bool ChecksTimestamp { get; init; }
 
+    /// <summary>Answers repeated gets; null if each of them goes to a store.</summary>
+    internal ReadCache? Cache { get; set; }
+
+    internal TxnContext Cluster => cluster;
+
     public ulong Timestamp => Volatile.Read(ref _timestamp);
 
     public ITikvSerializer Serializer => cluster.Options.Serializer;
@@ -36,8 +41,12 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
                 .StartReadAsync(new CallDescription("get of key", key.Memory), cancellationToken)
                 .ConfigureAwait(false);
             var requestKey = cluster.RequestKey(key);
+            if (Cache is { } cache && cache.TryGet(requestKey, out var kept))
+                return kept;
             await EnsureTimestampAsync(call).ConfigureAwait(false);
-            return await GetAsync(call, requestKey).ConfigureAwait(false);
+            var value = await GetAsync(call, requestKey).ConfigureAwait(false);
+            Cache?.Add(requestKey, value);
+            return value;
         });
 
     /// <summary>Reads a key as a part of a call. The snapshot must have its timestamp.</summary>
@@ -81,6 +90,9 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
                     )
                     .ToList();
                 var values = new byte[]?[keys.Count];
+                var cache = Cache;
+                if (cache is not null)
+                    items.RemoveAll(item => cache.TryGet(item.RequestKey, out values[item.Index]));
                 await EnsureTimestampAsync(call).ConfigureAwait(false);
                 var replicas = ChooseReplicas();
                 await cluster
@@ -120,6 +132,8 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
                         hasLargeResponses: true
                     )
                     .ConfigureAwait(false);
+                if (cache is not null)
+                    items.ForEach(item => cache.Add(item.RequestKey, values[item.Index]));
                 return values;
             },
             keys?.Count ?? throw new ArgumentNullException(nameof(keys))
@@ -195,7 +209,10 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
                 );
                 foreach (var pair in await page.ConfigureAwait(false))
                 {
-                    yield return new Pair(cluster.Keys.ToUserKey(pair.Key).ToArray(), pair.Value.ToByteArray());
+                    var value = pair.Value.ToByteArray();
+                    if (!options.KeysOnly)
+                        Cache?.Add(pair.Key, value);
+                    yield return new Pair(cluster.Keys.ToUserKey(pair.Key).ToArray(), value);
                     left--;
                 }
             }

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Transactions;
@@ -28,6 +29,7 @@ internal sealed class Transaction : ITransaction
 
     /// <summary>The shard of each counter to which this transaction adds; null until it adds to one.</summary>
     private Dictionary<ByteString, int>? _counterShards;
+    private ITransactionLayer? _layer;
     private volatile bool _takesTurns;
     private bool _hasChanges;
     private bool _requiresCurrentReads;
@@ -79,6 +81,10 @@ internal sealed class Transaction : ITransaction
     internal ByteString? UnclaimedGuard { get; set; }
 
     internal bool HasRunningCalls => _lifetime.HasRunningCalls;
+
+    internal bool IsPessimistic => _isPessimistic;
+
+    internal TxnContext Cluster => _cluster;
 
     public async Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default)
     {
@@ -310,10 +316,7 @@ internal sealed class Transaction : ITransaction
         // This does not count as a read of the snapshot: it returns only keys that it has locked.
         await _snapshot.RefreshIfUnreadAsync(cancellationToken).ConfigureAwait(false);
         var locked = new List<Pair>();
-        ReadRange? rest = new(
-            _cluster.Keys.ToRequestStart(range.Start.Span),
-            _cluster.Keys.ToRequestEnd(range.End.Span)
-        );
+        ReadRange? rest = RequestRangeOf(range);
         while (rest is not null && locked.Count < limit)
         {
             var page = await LockPageAsync(rest.Value, limit - locked.Count, cancellationToken).ConfigureAwait(false);
@@ -354,6 +357,11 @@ internal sealed class Transaction : ITransaction
             try
             {
                 CommitTimestamp = await RunCommitAsync(deadline, cancellationToken).ConfigureAwait(false);
+            }
+            catch (KeyExistsException e) when (_layer is not null)
+            {
+                failure = _layer.Explain(e);
+                throw failure;
             }
             catch (Exception e)
             {
@@ -400,9 +408,72 @@ internal sealed class Transaction : ITransaction
         {
             MayReserve = false;
             _requiresCurrentReads = true;
-            return !_cluster.IsTikv || ReadSetValidator.Of(_cluster, _snapshot, _writes) is null;
+            return !_cluster.IsTikv || ReadSetValidator.Of(_cluster, _snapshot, _snapshot.Reads, _writes) is null;
         }
     }
+
+    /// <summary>Makes the commit validate a range that the transaction has read, at any isolation level.</summary>
+    internal void RequireUnchanged(KeyRange range)
+    {
+        using (_lifetime.EnterIfOpen())
+            _snapshot.Require(RequestRangeOf(range));
+    }
+
+    /// <summary>Returns the transaction's layer. From now on, a repeated read needs no request.</summary>
+    internal T GetLayer<T>(Func<Transaction, T> create)
+        where T : ITransactionLayer
+    {
+        using (_lifetime.EnterIfOpen())
+        {
+            _snapshot.Current.Cache ??= new ReadCache();
+            _layer ??= create(this);
+            return (T)_layer;
+        }
+    }
+
+    /// <summary>Counts a call of the layer as running, so that no commit or savepoint can divide it.</summary>
+    internal TransactionLifetime.RunningCall StartCall() => _lifetime.StartCall();
+
+    /// <summary>Returns the snapshot, which no longer moves. Reads from it are not validated.</summary>
+    internal async Task<Snapshot> FixSnapshotAsync(CancellationToken cancellationToken)
+    {
+        using var running = _lifetime.StartCall();
+        using (await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
+            await BeginReadAsync(scanned: null, cancellationToken).ConfigureAwait(false);
+        var call = _cluster.Start("creating a snapshot", RetrySafety.Read, cancellationToken);
+        await _snapshot.Current.EnsureTimestampAsync(call).ConfigureAwait(false);
+        return _snapshot.Current;
+    }
+
+    /// <summary>Writes distinct keys: all of them, or none.</summary>
+    internal async Task WriteAllAsync(IEnumerable<KeyWrite> writes, CancellationToken cancellationToken)
+    {
+        using var running = _lifetime.StartCall();
+        BeginChange();
+        var mutations = writes.Select(ToMutation).ToList();
+        using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
+        if (_isPessimistic)
+            await LockAtStoresAsync(mutations.ConvertAll(m => m.Key), LockPurpose.Write, wait: null, cancellationToken)
+                .ConfigureAwait(false);
+        using (_lifetime.EnterIfOpen())
+        {
+            if (_writes.WriteAll(mutations) is { } existing)
+                throw KeyErrorConverter.Exists(existing, _cluster.Keys);
+        }
+
+        Mutation ToMutation(KeyWrite write) =>
+            RequestLimits.CheckEntry(write.Key.Span, write.Value.Length) is { } error
+                ? throw new InvalidRequestException(error)
+                : new Mutation
+                {
+                    Op = write.Op,
+                    Key = _cluster.Keys.ToRequestKey(write.Key.Span),
+                    Value = ByteString.CopyFrom(write.Value.Span),
+                };
+    }
+
+    /// <inheritdoc cref="WriteBuffer.CheckLimits"/>
+    internal void CheckLimits(int keys, long bytes) => _writes.CheckLimits(keys, bytes);
 
     /// <summary>
     /// Locks keys at their stores, before the application's first call. That changes nothing about its calls. An
@@ -465,6 +536,9 @@ internal sealed class Transaction : ITransaction
         }
     }
 
+    private ReadRange RequestRangeOf(KeyRange range) =>
+        new(_cluster.Keys.ToRequestStart(range.Start.Span), _cluster.Keys.ToRequestEnd(range.End.Span));
+
     private int ShardOf(ByteString counter)
     {
         using (_lifetime.EnterIfOpen())
@@ -504,10 +578,12 @@ internal sealed class Transaction : ITransaction
         }
 
         ReadSetValidator? check = null;
-        if (_requiresCurrentReads || (_isSerializable && _writes.Keys.Count > 0))
+        var validatesAll = _requiresCurrentReads || (_isSerializable && _writes.Keys.Count > 0);
+        var reads = validatesAll ? _snapshot.Reads : _snapshot.RequiredReads;
+        if (reads is not null)
         {
             using (_lifetime.Enter())
-                check = ReadSetValidator.Of(_cluster, _snapshot, _writes);
+                check = ReadSetValidator.Of(_cluster, _snapshot, reads, _writes);
         }
 
         var call = _cluster.Start("starting a commit", RetrySafety.Read, cancellationToken);
@@ -534,7 +610,10 @@ internal sealed class Transaction : ITransaction
             deadline,
             check,
             NoteWaitFor
-        );
+        )
+        {
+            Layer = _layer,
+        };
         return await committer.RunAsync(cancellationToken).ConfigureAwait(false);
     }
 
@@ -544,6 +623,7 @@ internal sealed class Transaction : ITransaction
     {
         if (failure is not WriteConflictException conflict)
             return;
+        _layer?.NoteConflict(conflict);
         var key = _cluster.Keys.ToRequestKey(conflict.Key);
         using (_lifetime.Enter())
         {
@@ -669,10 +749,7 @@ internal sealed class Transaction : ITransaction
         CancellationToken cancellationToken
     )
     {
-        var range = new ReadRange(
-            _cluster.Keys.ToRequestStart(keys.Start.Span),
-            _cluster.Keys.ToRequestEnd(keys.End.Span)
-        );
+        var range = RequestRangeOf(keys);
         using var turn = hasTurn ? null : await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
         await BeginReadAsync(range, cancellationToken).ConfigureAwait(false);
         using (_lifetime.EnterIfOpen())
@@ -826,7 +903,7 @@ internal sealed class Transaction : ITransaction
     }
 
     /// <summary>Rolls the transaction back because of an error, and returns that error.</summary>
-    private Exception Fail(Exception failure)
+    internal Exception Fail(Exception failure)
     {
         NoteConflict(failure);
         Abort(failure);

@@ -5,6 +5,8 @@ namespace TiKvActors.Client.Transactions;
 
 internal sealed class TransactionClient(TxnContext cluster) : ITransactionClient
 {
+    internal TxnContext Cluster => cluster;
+
     public ITikvSerializer Serializer => cluster.Options.Serializer;
 
     public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>

@@ -50,7 +50,7 @@ public sealed class SnapshotTooOldException(string message) : TikvException(mess
 /// <summary>
 /// An inserted key already exists. If the commit throws this, nothing of the transaction was written.
 /// </summary>
-public sealed class KeyExistsException(string message, byte[] key) : TikvException(message)
+public class KeyExistsException(string message, byte[] key) : TikvException(message)
 {
     /// <summary>The key that exists.</summary>
     public byte[] Key { get; } = key;

@@ -52,6 +52,15 @@ internal sealed class TransactionSnapshot
 
     public ReadSet Reads { get; }
 
+    /// <summary>The reads that the commit validates at any isolation level; null if none.</summary>
+    public ReadSet? RequiredReads { get; private set; }
+
+    public void Require(ReadRange range)
+    {
+        RequiredReads ??= new ReadSet(MaxReadSetBytes);
+        RequiredReads.Add(range);
+    }
+
     /// <summary>
     /// Returns whether a commit above the snapshot makes a lock fail. Otherwise it gets the latest value.
     /// </summary>
@@ -104,13 +113,16 @@ internal sealed class TransactionSnapshot
     {
         if (Current != Start)
             Release(Current);
+        var cache = Current.Cache;
         Current = Hold(timestamp);
+        Current.Cache = cache;
         _newerLock = null;
     }
 
     public void Free()
     {
         Reads.Clear();
+        RequiredReads = null;
         if (Current != Start)
             Release(Current);
         Release(Start);
@@ -126,6 +138,7 @@ internal sealed class TransactionSnapshot
 
     private void Release(Snapshot snapshot)
     {
+        snapshot.Cache = null;
         snapshot.Dispose();
         _cluster.SafePoints.Release(snapshot.Timestamp);
     }

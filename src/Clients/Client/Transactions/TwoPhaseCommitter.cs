@@ -47,7 +47,7 @@ internal sealed class TwoPhaseCommitter
     private readonly long _bytes;
     private readonly ByteString _primary;
 
-    /// <summary>Null unless the transaction is serializable, and has read keys that it doesn't prewrite.</summary>
+    /// <summary>Null unless the transaction must validate its reads of keys that it doesn't prewrite.</summary>
     private readonly ReadSetValidator? _check;
     private readonly Action<ByteString> _onWait;
     private readonly bool _hasFewKeys;
@@ -110,6 +110,9 @@ internal sealed class TwoPhaseCommitter
         _fitsAsyncCommit = _hasFewKeys && check is null;
     }
 
+    /// <summary>The commit honors its lease; null if there is none.</summary>
+    public ITransactionLayer? Layer { get; init; }
+
     private bool IsPessimistic => _forUpdateTs != 0;
 
     private IEnumerable<ByteString> AllKeys => _keys.Select(own => own.RequestKey);
@@ -148,9 +151,9 @@ internal sealed class TwoPhaseCommitter
             // seen.
             if (_fitsAsyncCommit && _minCommitTs == 0)
                 _minCommitTs = await _cluster.TimestampAsync(prewrite).ConfigureAwait(false) + 1;
-            ThrowIfLate(_minCommitTs);
+            var deadline = await CheckDeadlineAsync(_minCommitTs, cancellation).ConfigureAwait(false);
             if (_fitsAsyncCommit)
-                _maxCommitTs = Math.Min(_minCommitTs + _maxCommitTsLead, _deadline - 1);
+                _maxCommitTs = Math.Min(_minCommitTs + _maxCommitTsLead, deadline - 1);
             // Write the primary lock first. A client that finds another lock of this transaction looks for the primary
             // lock. If there is none, the client finally rolls the transaction back.
             var isPrimaryFirst = heartBeat is not null && _items.Count > 1;
@@ -301,7 +304,7 @@ internal sealed class TwoPhaseCommitter
             while (true)
             {
                 var commitTs = await ChooseCommitTsAsync(call).ConfigureAwait(false);
-                ThrowIfLate(commitTs);
+                await CheckDeadlineAsync(commitTs, cancellation).ConfigureAwait(false);
                 if (_check is not null)
                     await _check.RunAsync(call.ForAuxiliaryRequests(), commitTs).ConfigureAwait(false);
                 var (response, sent) = await SendCommitAsync(call, commitTs).ConfigureAwait(false);
@@ -361,12 +364,18 @@ internal sealed class TwoPhaseCommitter
         }
     }
 
-    private void ThrowIfLate(ulong commitTs)
+    /// <summary>Throws unless the transaction may commit at a timestamp.</summary>
+    /// <returns>The first timestamp that needs another check.</returns>
+    private async ValueTask<ulong> CheckDeadlineAsync(ulong commitTs, CancellationToken cancellation)
     {
         if (commitTs >= _deadline)
             throw new CommitTooLateException(
                 $"the transaction had to commit before timestamp {_deadline}, but PD has reached {commitTs}"
             );
+        if (Layer is null)
+            return _deadline;
+        await Layer.ExtendLeaseAsync(commitTs, cancellation).ConfigureAwait(false);
+        return Math.Min(_deadline, Layer.LeaseEnd);
     }
 
     /// <summary>Called once the transaction is committed. Commits the remaining locks in the background.</summary>

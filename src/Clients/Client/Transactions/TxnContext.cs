@@ -21,7 +21,7 @@ internal sealed class TxnContext
         _connection = connection;
         Conflicts = new KeyedMutex<ByteString>(connection.Callers, connection.Environment.Time);
         StalledGuards = new StalledGuards(connection.Environment.Time);
-        CallTurns = new KeyedMutex<Transaction>(connection.Callers, connection.Environment.Time);
+        CallTurns = new KeyedMutex<object>(connection.Callers, connection.Environment.Time);
         CounterShards = new CounterShards(Options.MinCounterShards, NextRandom);
         Locks = new LockResolver(this);
         SafePoints = new ServiceSafePointUpdater(connection.Pd, connection.Timestamps, connection.Environment, Closing);
@@ -46,8 +46,8 @@ internal sealed class TxnContext
 
     public StalledGuards StalledGuards { get; }
 
-    /// <summary>Queues the concurrent calls of a transaction that must run one at a time.</summary>
-    public KeyedMutex<Transaction> CallTurns { get; }
+    /// <summary>Queues the concurrent calls of a transaction, or of its layer, that must run one at a time.</summary>
+    public KeyedMutex<object> CallTurns { get; }
 
     public BackgroundWork Background { get; } = new();
 
@@ -64,6 +64,9 @@ internal sealed class TxnContext
 
     /// <summary>The highest timestamp that this client has received from PD; 0 if none.</summary>
     public ulong HighestTimestamp => _connection.Timestamps.Highest;
+
+    /// <inheritdoc cref="TimestampClient.Estimate"/>
+    public ulong EstimatedTimestamp => _connection.Timestamps.Estimate;
 
     /// <summary>Cancelled when the client is disposed of.</summary>
     public CancellationToken Closing => _closing.Token;

@@ -70,6 +70,10 @@ internal sealed class BufferedKey(ByteString requestKey)
 /// <param name="Value">Null if the key is absent.</param>
 internal readonly record struct BufferedValue(ByteString RequestKey, ByteString? Value);
 
+/// <summary>A write of one key, as the application names it.</summary>
+/// <param name="Op">Put, Insert or Del.</param>
+internal readonly record struct KeyWrite(Op Op, TikvBytes Key, TikvBytes Value = default);
+
 /// <summary>
 /// The keys that a transaction writes or locks, in key order. A write that exceeds the limits throws a
 /// <see cref="TxnTooLargeException"/>, and changes nothing. One caller at a time.
@@ -143,6 +147,27 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     {
         CheckRoomFor(requestKeys);
         requestKeys.ForEach(Delete);
+    }
+
+    /// <summary>Puts, inserts and deletes distinct keys: all of them, or none.</summary>
+    /// <returns>A key to insert that is known to exist; null if everything is written.</returns>
+    public ByteString? WriteAll(List<Mutation> writes)
+    {
+        if (writes.Find(write => write.Op == Op.Insert && Find(write.Key)?.KnownValue is not null) is { } refused)
+            return refused.Key;
+        var growth = writes.Sum(write => Math.Max(0L, write.Value.Length - (Find(write.Key)?.Value.Length ?? 0)));
+        CheckRoomFor(writes.ConvertAll(write => write.Key), growth);
+        foreach (var write in writes)
+        {
+            if (write.Op == Op.Del)
+                Delete(write.Key);
+            else if (write.Op == Op.Put)
+                Put(write.Key, write.Value);
+            else
+                TryInsert(write.Key, write.Value);
+        }
+
+        return null;
     }
 
     /// <summary>
@@ -252,10 +277,10 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
             );
     }
 
-    private void CheckRoomFor(List<ByteString> requestKeys)
+    private void CheckRoomFor(List<ByteString> requestKeys, long valueBytes = 0)
     {
         var added = requestKeys.FindAll(key => Find(key) is null);
-        CheckLimits(_keys.Count + added.Count, _bytes + added.Sum(key => (long)key.Length));
+        CheckLimits(_keys.Count + added.Count, _bytes + valueBytes + added.Sum(key => (long)key.Length));
     }
 
     private static long Size(BufferedKey own, int valueBytes) => own.RequestKey.Length + valueBytes;

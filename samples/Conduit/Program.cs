@@ -1,0 +1,35 @@
+// The backend of Conduit, the blogging site that the RealWorld project specifies. Db.cs declares its tables.
+// It embeds its database, on the default ports, so stop any playground first:
+//     dotnet run --project samples/Conduit
+//     curl localhost:5000/api/users --json '{"user": {"username": "ada", "email": "ada@x.org", "password": "secret"}}'
+//     curl localhost:5000/api/profiles/ada
+//     ./tkv txn scan --tuples
+// With --ConnectionStrings:Tikv=127.0.0.1:2379, any number of instances share a cluster instead. To run the tests:
+//     dotnet test samples/Conduit.Tests
+
+using TiKvActors.Client;
+using TiKvActors.Hosting;
+
+var builder = WebApplication.CreateBuilder(args);
+builder.Logging.AddFilter("Microsoft.AspNetCore", LogLevel.Warning);
+builder.Configuration["Tikv:DataDirectory"] ??= "data/conduit";
+if (builder.Configuration.GetConnectionString("Tikv") is { } cluster)
+    builder.Services.AddTikvClient(cluster);
+else
+    builder.Services.AddTikvNode(builder.Configuration.GetSection("Tikv"));
+Tokens.AddTo(builder.Services);
+builder.Services.AddAuthorization().AddCors();
+
+var app = builder.Build();
+app.UseCors(cors => cors.AllowAnyOrigin().AllowAnyHeader().AllowAnyMethod());
+app.UseAuthentication();
+app.UseAuthorization();
+
+var transactions = app.Services.GetRequiredService<ITikvClient>().Transactions;
+var open = app.MapGroup("/api").AddEndpointFilter(ApiException.FilterAsync);
+var secured = open.MapGroup("").RequireAuthorization();
+new UserEndpoints(transactions, app.Services.GetRequiredService<Tokens>()).Map(open, secured);
+new ArticleEndpoints(transactions).Map(open, secured);
+new ListEndpoints(transactions).Map(open, secured);
+app.MapHealthChecks("/health");
+app.Run();

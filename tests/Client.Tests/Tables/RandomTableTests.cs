@@ -1,0 +1,240 @@
+using TiKvActors.Client.Tests.Programs;
+
+namespace TiKvActors.Client.Tests.Tables;
+
+/// <summary>
+/// Old and new programs write at random, under faults, while indexes are built and dropped. Each query must equal a
+/// filtered scan of its snapshot. tests/Simulation/mutations.txt lists the bugs that this is known to catch.
+/// </summary>
+public sealed class RandomTableTests
+{
+    [Fact]
+    public void Queries_equal_scans_while_indexes_come_and_go()
+    {
+        var isReplay = int.TryParse(Environment.GetEnvironmentVariable("TKV_SEED"), out var only);
+        var outcomes = new HashSet<string>();
+        foreach (var seed in isReplay ? [only] : Enumerable.Range(1, Tier.Count(20, 200)))
+        {
+            var failure = Record.Exception(new TableRun(seed, outcomes).Run);
+            Assert.True(failure is null, $"TKV_SEED={seed}: {failure}");
+        }
+
+        // A client that refused everything would break no promise.
+        HashSet<string> expected =
+        [
+            "found by slug",
+            "found by tag",
+            "found by author",
+            "dropped",
+            nameof(DuplicateValueException),
+            nameof(ReferenceViolationException),
+            nameof(TableDefinitionException),
+            nameof(IndexNotReadyException),
+            nameof(IndexBuildException),
+        ];
+        Assert.Superset(isReplay ? [] : expected, outcomes);
+    }
+
+    private sealed class TableRun
+    {
+        private readonly VirtualTime _time = new();
+        private readonly HashSet<string> _outcomes;
+        private readonly Random _random;
+        private readonly FakeCluster _cluster;
+        private readonly RandomNetwork _network;
+        private readonly bool _isPartitioned;
+        private readonly Blog _blog;
+
+        public TableRun(int seed, HashSet<string> outcomes)
+        {
+            _outcomes = outcomes;
+            _random = new Random(seed);
+            _cluster = new FakeCluster { Time = _time, TwoPhasesOnly = OneIn(4) };
+            _network = new RandomNetwork(_cluster, _random);
+            _isPartitioned = OneIn(2);
+            _blog = new Blog(_isPartitioned, OneIn(3) ? OnDelete.Refuse : OnDelete.Cascade);
+        }
+
+        private bool IsOver => _time.GetElapsedTime(0) > TimeSpan.FromSeconds(50);
+
+        private TikvIndex<Post>[] Indexes => [_blog.BySlug, _blog.ByTag, _blog.ByAuthor];
+
+        public void Run() =>
+            _time.Run(async () =>
+            {
+                foreach (var key in new[] { "post", "post\0\u0002by:t", "post\0\u0002r", "post\0\u0015", "reply" })
+                    _network.Later(60_000, () => _cluster.SplitTxn($"\u0002table:{key}"));
+                var client = await ConnectAsync();
+                var old = new OldBlog(_isPartitioned);
+                if (!OneIn(5))
+                    await client.RunAsync(transaction => old.Posts.PutAsync(transaction, AnyPost()));
+                await Task.WhenAll([
+                    RepeatAsync(500, own => WriteAsync(own, old)),
+                    RepeatAsync(500, own => WriteAsync(own, old)),
+                    .. Enumerable.Range(0, 4).Select(_ => RepeatAsync(300, own => WriteAsync(own, _blog))),
+                    .. Indexes.Select(index => RepeatAsync(5000, own => ChangeAsync(own, index))),
+                    RepeatAsync(5000, own => ChangeAsync(own, Indexes[_random.Next(3)])),
+                    RepeatAsync(500, CheckSnapshotAsync),
+                    RepeatAsync(2000, _ => Task.FromResult(_network.HasFaults = OneIn(5))),
+                ]);
+                _network.HasFaults = false;
+                await Task.Delay(TimeSpan.FromSeconds(30), _time);
+                await CheckSnapshotAsync(client);
+            });
+
+        private bool OneIn(int times) => _random.Next(times) == 0;
+
+        private int? IdOrNull(int count) => OneIn(3) ? null : _random.Next(count);
+
+        private Post AnyPost() =>
+            new(
+                _random.Next(_isPartitioned ? 6 : 12),
+                OneIn(5) ? null : $"s{_random.Next(6)}",
+                _random.GetString("abc", _random.Next(3)),
+                IdOrNull(3),
+                _isPartitioned ? _random.Next(2) : 0
+            );
+
+        private async Task<ITransactionClient> ConnectAsync() =>
+            (await _cluster.ConnectAsync(callTimeout: TimeSpan.FromSeconds(2))).Transactions;
+
+        private async Task RepeatAsync(int maxPauseMilliseconds, Func<ITransactionClient, Task> step)
+        {
+            var client = await ConnectAsync();
+            while (!IsOver)
+            {
+                await _network.PauseAsync(maxPauseMilliseconds);
+                await TryAsync(() => step(client));
+            }
+        }
+
+        private async Task TryAsync(Func<Task> call)
+        {
+            try
+            {
+                await call();
+            }
+            catch (Exception e)
+                when (e
+                        is OperationCanceledException
+                            or (TikvException and not (UnreadableValueException or InvalidRequestException))
+                )
+            {
+                _outcomes.Add(e.GetType().Name);
+            }
+        }
+
+        private Task WriteAsync(ITransactionClient client, OldBlog program)
+        {
+            var options = new TransactionOptions
+            {
+                Pessimistic = OneIn(4),
+                Isolation = OneIn(5) ? TransactionIsolation.Serializable : TransactionIsolation.Snapshot,
+            };
+            return client.RunAsync(BodyAsync, options);
+
+            async Task BodyAsync(ITransaction transaction)
+            {
+                // The transaction also commits after calls that have failed.
+                await Task.WhenAll(
+                    Enumerable.Range(0, OneIn(3) ? 3 : 1).Select(_ => TryAsync(() => CallAsync(transaction, program)))
+                );
+                var savepoint = transaction.SetSavepoint();
+                if (OneIn(8))
+                    await TryAsync(() => CallAsync(transaction, program));
+                transaction.RollBackTo(savepoint);
+                // An optimistic transaction may contain duplicates until it commits.
+                if (options.Pessimistic && program == _blog && OneIn(3))
+                    await CheckAsync(transaction);
+                if (!options.Pessimistic)
+                    await _network.PauseAsync(OneIn(program == _blog ? 40 : 8) ? 15_000 : 200);
+            }
+        }
+
+        private Task CallAsync(ITransaction transaction, OldBlog program)
+        {
+            var post = AnyPost();
+            var key = program.Posts.KeyOf(post);
+            return _random.Next(program == _blog ? 14 : 11) switch
+            {
+                < 5 => program.Posts.PutAsync(transaction, post),
+                5 => program.Posts.InsertAsync(transaction, post),
+                6 => program.Posts.DeleteAsync(transaction, key),
+                < 10 => program.Authors.PutAsync(transaction, new Author(_random.Next(3))),
+                10 => program.Authors.DeleteAsync(transaction, new(_random.Next(3))),
+                11 => _blog.Replies.DeleteAsync(transaction, new(_random.Next(4))),
+                _ => _blog.Replies.PutAsync(transaction, new Reply(_random.Next(4), key, IdOrNull(4))),
+            };
+        }
+
+        private async Task ChangeAsync(ITransactionClient client, TikvIndex<Post> index)
+        {
+            var crash = new CancellationTokenSource();
+            _network.Later(40_000, crash.Cancel);
+            try
+            {
+                await index.BuildAsync(client, progress: null, crash.Token);
+                var report = await index.VerifyAsync(client, repair: OneIn(2));
+                Assert.Equal((0, 0, 0), (report.MissingEntries, report.StaleEntries, report.ViolationCount));
+                if (!OneIn(6))
+                    return;
+            }
+            catch (IndexBuildException e)
+            {
+                foreach (var violation in e.Report.Violations)
+                    await client.RunAsync(transaction => _blog.Posts.DeleteAsync(transaction, violation.Key));
+                throw;
+            }
+            catch (IndexNotReadyException)
+            {
+                // Finish the drop that has begun.
+            }
+
+            if (await _blog.Posts.DropIndexAsync(client, index.Name, progress: null, crash.Token))
+                _outcomes.Add("dropped");
+        }
+
+        private async Task CheckSnapshotAsync(ITransactionClient client)
+        {
+            using var now = await client.SnapshotAsync();
+            using var earlier = client.SnapshotAt((ulong)_random.NextInt64(1, (long)now.Timestamp));
+            await CheckAsync(OneIn(4) ? earlier : now);
+        }
+
+        private async Task CheckAsync(IKeyReader reader)
+        {
+            var posts = await _blog.Posts.ScanAsync(reader).ToListAsync();
+            var replies = await _blog.Replies.ScanAsync(reader).ToListAsync();
+            Assert.Empty(replies.Select(reply => reply.Post).Except(posts.Select(_blog.Posts.KeyOf)));
+            Assert.Empty(replies.Select(reply => reply.To).OfType<int>().Except(replies.Select(reply => reply.Id)));
+
+            var tenant = AnyPost().Tenant;
+            var local = posts.FindAll(post => post.Tenant == tenant);
+            TupleKey partition = _isPartitioned ? new(tenant) : default;
+            await TryAsync(async () =>
+            {
+                await CompareAsync(_blog.BySlug, partition, local.OrderBy(post => post.Slug));
+                Assert.Distinct(local.Select(post => post.Slug).OfType<string>());
+            });
+            await TryAsync(() =>
+                CompareAsync(_blog.ByTag, partition, "abc".SelectMany(tag => local.Where(p => p.Tags.Contains(tag))))
+            );
+            await TryAsync(async () =>
+            {
+                var author = _random.Next(3);
+                await CompareAsync(_blog.ByAuthor, new(author), posts.Where(post => post.Author == author));
+                var authors = await _blog.Authors.ScanAsync(reader).Select(one => one.Id).ToListAsync();
+                Assert.Empty(posts.Select(post => post.Author).OfType<int>().Except(authors));
+            });
+
+            async Task CompareAsync(TikvIndex<Post> index, TupleKey leading, IEnumerable<Post> expected)
+            {
+                var found = await index.ScanAsync(reader, leading).ToListAsync();
+                Assert.Equal(expected, found);
+                Assert.Equal(found.Count, await index.CountAsync(reader, leading));
+                if (found.Count > 1)
+                    _outcomes.Add($"found by {index.Name}");
+            }
+        }
+    }
+}

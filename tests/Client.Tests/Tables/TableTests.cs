@@ -1,0 +1,288 @@
+using TiKvActors.Client.Tests.Programs;
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Client.Tests.Tables;
+
+/// <summary>Tests tables in virtual time, so that leases cost nothing.</summary>
+public sealed class TableTests
+{
+    private readonly VirtualTime _time = new();
+    private readonly FakeCluster _cluster;
+    private readonly ITransactionClient _client;
+    private readonly OldBlog _old = new();
+    private readonly Blog _blog = new();
+
+    public TableTests()
+    {
+        _cluster = new FakeCluster { Time = _time };
+        _client = _time.Run(() => _cluster.ConnectAsync()).Transactions;
+    }
+
+    /// <summary>Later releases must read this layout.</summary>
+    [Fact]
+    public void Keys_are_tuples_and_values_are_JSON() =>
+        _time.Run(async () =>
+        {
+            await PutAsync(new Blog(isPartitioned: true), new Post(7, "figs", "a", Tenant: 3));
+            var pairs = await _client.ScanPrefixAsync((TikvBytes)new TupleKey("table:post")).ToListAsync();
+            var text = string.Join('\n', pairs.Select(p => $"{TupleKey.FromBytes(p.Key)} {p.ValueString}".Trim()));
+            Assert.Equal(
+                """
+                ("table:post") {"version":N,"isPartitioned":true,"indexes":{"slug":{"id":N,"state":"Ready","isUnique":true},"tag":{"id":N,"state":"Ready","isUnique":false},"author":{"id":N,"state":"Ready","isUnique":false,"parent":"author"}},"children":["reply.post"],"holds":{}}
+                ("table:post", null, "by:author", (3, 7))
+                ("table:post", 3, "by:slug", "figs") "(\"table:post\", 3, \"record\", 7)"
+                ("table:post", 3, "by:tag", "a", 7, (3, 7))
+                ("table:post", 3, "record", 7) {"id":7,"slug":"figs","tags":"a","author":null,"tenant":3}
+                """,
+                System.Text.RegularExpressions.Regex.Replace(text, @"\d{5,}", "N")
+            );
+        });
+
+    [Fact]
+    public void Query_selects_by_leading_elements_bounds_and_text() =>
+        _time.Run(async () =>
+        {
+            Assert.Equal(0, await _blog.ByTag.CountAsync(_client));
+            await PutAsync(_blog, new(1, "fig", "ab"), new(2, "figs", "aa"), new(3, "pear", "a"), new(4), new(5));
+            await ExpectAsync(_blog.ByTag, TupleRange.All, 1, 2, 3, 1);
+            await ExpectAsync(_blog.ByTag, new("a") { From = 2 }, 2, 3);
+            await ExpectAsync(_blog.ByTag, new("a") { From = (int?)null, Before = 3 }, 1, 2);
+            await ExpectAsync(_blog.ByTag, new("a") { From = 3, Before = 2 });
+            await ExpectAsync(_blog.BySlug, new("fig"), 1);
+            await ExpectAsync(_blog.BySlug, new(null), 4, 5);
+            await ExpectAsync(_blog.BySlug, new() { Before = "g" }, 1, 2);
+            await ExpectAsync(_blog.BySlug, new() { StartsWith = "" }, 1, 2, 3);
+            await ExpectAsync(_blog.BySlug, new() { StartsWith = "fig", From = "figa" }, 2);
+            Assert.Equal(3, (await _blog.BySlug.GetAsync(_client, new("pear")))?.Id);
+            Assert.Equal(2, await _blog.Posts.CountAsync(_client, new() { From = 4 }));
+        });
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Duplicate_names_its_index_and_value(bool isPessimistic) =>
+        _time.Run(async () =>
+        {
+            await PutAsync(_blog, new Post(1, "fig"));
+            Assert.Equal(
+                "the unique index post.slug already has the value (\"fig\")",
+                await InsertAsync(new(2, "fig"))
+            );
+            Assert.Equal("table post already has a record with the key (1)", await InsertAsync(new(1, "pear")));
+
+            async Task<string> InsertAsync(Post post)
+            {
+                var insert = _client.RunAsync(
+                    t => _blog.Posts.InsertAsync(t, post),
+                    new() { Pessimistic = isPessimistic }
+                );
+                return (await Assert.ThrowsAsync<DuplicateValueException>(() => insert)).Message;
+            }
+        });
+
+    [Fact]
+    public void Call_that_throws_leaves_nothing() =>
+        _time.Run(async () =>
+        {
+            await _client.RunAsync(t => _blog.Authors.PutAsync(t, new(1)));
+            await PutAsync(_blog, [.. Enumerable.Range(1, 9).Select(id => new Post(id, Author: 1))]);
+            var before = await _client.CountAsync(KeyRange.All);
+            var small = await _cluster.ConnectAsync(options => options with { MaxTransactionKeys = 8 });
+            await small.Transactions.RunAsync(async t =>
+            {
+                await _blog.Posts.PutAsync(t, new(20, "fig"));
+                await Assert.ThrowsAsync<DuplicateValueException>(() => _blog.Posts.PutAsync(t, new(21, "fig")));
+                await Assert.ThrowsAsync<TxnTooLargeException>(() => _blog.Posts.PutAsync(t, new(22, Tags: "abcd")));
+                await Assert.ThrowsAsync<ReferenceViolationException>(() =>
+                    _blog.Posts.PutAsync(t, new(23, Author: 2))
+                );
+                await Assert.ThrowsAsync<InvalidRequestException>(() =>
+                    _blog.Posts.PutAsync(t, new(24, new('x', 9999)))
+                );
+                await Assert.ThrowsAsync<TxnTooLargeException>(() => _blog.Authors.DeleteAsync(t, new(1)));
+            });
+            Assert.Equal(before + 3, await _client.CountAsync(KeyRange.All));
+        });
+
+    [Fact]
+    public void Deletion_is_refused_only_for_children_that_would_remain() =>
+        _time.Run(async () =>
+        {
+            var blog = new Blog(onDelete: OnDelete.Refuse);
+            await PutAsync(blog, new Post(1));
+            await _client.RunAsync(t =>
+                Task.WhenAll(
+                    blog.Replies.PutAsync(t, new(1, new(1), To: 1)),
+                    blog.Replies.PutAsync(t, new(2, new(1), To: 1))
+                )
+            );
+            await Assert.ThrowsAsync<ReferenceViolationException>(() =>
+                _client.RunAsync(t => blog.Replies.DeleteAsync(t, new(1)))
+            );
+            await _client.RunAsync(t => blog.Posts.DeleteAsync(t, new(1)));
+            // Only the definitions are left.
+            Assert.Equal(3, await _client.CountAsync(KeyRange.All));
+        });
+
+    [Fact]
+    public void Calls_send_the_requests_that_hand_written_keys_would() =>
+        _time.Run(async () =>
+        {
+            await _client.RunAsync(t => _blog.Authors.PutAsync(t, new(1)));
+            await PutAsync(_blog, new Post(1, "fig", "a"));
+            Assert.Equal("Prewrite", await RequestsOfAsync(t => _blog.Posts.InsertAsync(t, new(2, "pear", "ab"))));
+            Assert.Equal("Prewrite", await RequestsOfAsync(t => _blog.Authors.PutAsync(t, new(1))));
+            Assert.Equal("Scan BatchGet", await RequestsOfAsync(t => _blog.ByTag.PageAsync(t, new("a"))));
+            Assert.Equal(
+                "Get BatchGet Prewrite",
+                await RequestsOfAsync(async t =>
+                    await _blog.Posts.PutAsync(t, (await _blog.BySlug.GetAsync(t, new("fig")))! with { Tags = "b" })
+                )
+            );
+            Assert.Equal(
+                "BatchGet Prewrite CheckReads Commit",
+                await RequestsOfAsync(t => _blog.Posts.InsertAsync(t, new(3, Author: 1)))
+            );
+            Assert.Equal(
+                "BatchGet Prewrite",
+                await RequestsOfAsync(t => _blog.Posts.PutAsync(t, new(3, "x", Author: 1)))
+            );
+
+            async Task<string> RequestsOfAsync(Func<ITransaction, Task> body)
+            {
+                _cluster.KvRequests.Clear();
+                await _client.RunAsync(body);
+                return string.Join(' ', _cluster.KvRequests.Select(sent => sent.Request.Descriptor.Name))
+                    .Replace("Request", "");
+            }
+        });
+
+    [Fact]
+    public void Build_reports_duplicates_resumes_and_fences_old_programs_until_the_drop() =>
+        _time.Run(async () =>
+        {
+            await PutAsync(_old, [.. Enumerable.Range(0, 600).Select(id => new Post(id, $"s{id % 599}"))]);
+            await Assert.ThrowsAsync<IndexNotReadyException>(() => _blog.BySlug.CountAsync(_client));
+            var failure = await Assert.ThrowsAsync<IndexBuildException>(() => _blog.BySlug.BuildAsync(_client));
+            Assert.Contains("records (0) and (599) both have the value (\"s0\")", failure.Message);
+            var fence = await Assert.ThrowsAsync<TableDefinitionException>(() => PutAsync(_old, new Post(1)));
+            Assert.Contains("doesn't declare the index slug", fence.Message);
+
+            await _client.RunAsync(t => _blog.Posts.DeleteAsync(t, failure.Report.Violations.Single().Key));
+            Assert.InRange((await _blog.BySlug.BuildAsync(_client)).Records, 1, 100);
+            Assert.Equal(599, await _blog.BySlug.CountAsync(_client));
+
+            Assert.True(await _old.Posts.DropIndexAsync(_client, "slug"));
+            Assert.False(await _old.Posts.DropIndexAsync(_client, "slug"));
+            Assert.Equal(0, await _client.CountAsync(KeyRange.Prefix(new TupleKey("table:post", "by:slug"))));
+            await PutAsync(_old, new Post(1));
+            await Assert.ThrowsAsync<TableDefinitionException>(() =>
+                _client.RunAsync(t => _old.Posts.DeleteAsync(t, new(1)))
+            );
+            await _old.Posts.DropIndexAsync(_client, "reply.post");
+            await _client.RunAsync(t => _old.Posts.DeleteAsync(t, new(1)));
+        });
+
+    [Fact]
+    public void Long_transaction_commits_unless_the_definition_has_changed() =>
+        _time.Run(async () =>
+        {
+            await using var first = await _client.BeginAsync();
+            await using var second = await _client.BeginAsync();
+            await _old.Posts.PutAsync(first, new(1, Tags: "a"));
+            await _old.Posts.PutAsync(second, new(2, Tags: "a"));
+            await Task.Delay(TimeSpan.FromSeconds(30), _time);
+            await first.CommitAsync();
+            await _blog.ByTag.BuildAsync(_client);
+            await Assert.ThrowsAsync<TxnRetryableException>(() => second.CommitAsync());
+        });
+
+    [Fact]
+    public void Prewrite_that_arrives_after_a_build_does_not_commit() =>
+        _time.Run(async () =>
+        {
+            await PutAsync(_old, new Post(1));
+            _cluster.OnKv = async (_, request, _, _) =>
+            {
+                if (request is not PrewriteRequest)
+                    return null;
+                _cluster.OnKv = null;
+                await _blog.ByTag.BuildAsync(_client, null, CancellationToken.None);
+                return null;
+            };
+            await Assert.ThrowsAsync<TableDefinitionException>(() => PutAsync(_old, new Post(2, Tags: "a")));
+        });
+
+    [Fact]
+    public void Verification_repairs_the_entries_of_a_changed_function() =>
+        _time.Run(async () =>
+        {
+            _old.Posts.UniqueIndex("slug", post => new(post.Slug));
+            await PutAsync(_old, new(1, "Fig"), new(2, "pear"), new(3, "Pear"));
+            var lower = new OldBlog().Posts.UniqueIndex("slug", post => new(post.Slug!.ToLowerInvariant()));
+            const string Found = "3 records, 1 missing and 2 stale entries, 1 violations";
+            Assert.Equal(Found, $"{await lower.VerifyAsync(_client)}");
+            Assert.Equal(Found, $"{await lower.VerifyAsync(_client, repair: true)}");
+            Assert.Equal(
+                "3 records, 0 missing and 0 stale entries, 1 violations",
+                $"{await lower.VerifyAsync(_client)}"
+            );
+        });
+
+    [Fact]
+    public void Popular_parent_is_deleted_while_children_keep_coming() =>
+        _time.Run(async () =>
+        {
+            await PutAsync(_blog, new Post(1));
+            _ = new RandomNetwork(_cluster, new Random(1));
+            var others = (await _cluster.ConnectAsync()).Transactions;
+            var replies = 0;
+            var callers = Enumerable
+                .Range(0, 4)
+                .Select(_ => Assert.ThrowsAsync<ReferenceViolationException>(ReplyAsync))
+                .ToList();
+            await Task.Delay(TimeSpan.FromMilliseconds(300), _time);
+            await _client.RunAsync(t => _blog.Posts.DeleteAsync(t, new(1)));
+            await Task.WhenAll(callers);
+            Assert.Equal(0, await _blog.Replies.CountAsync(_client));
+
+            async Task ReplyAsync()
+            {
+                while (true)
+                    await others.RunAsync(t => _blog.Replies.InsertAsync(t, new(++replies, new(1))));
+            }
+        });
+
+    [Fact]
+    public void Mistakes_in_a_declaration_are_refused() =>
+        _time.Run(async () =>
+        {
+            await PutAsync(_blog, new Post(1));
+            Assert.Throws<InvalidOperationException>(() => _blog.Authors.Index("late", author => new(author.Id)));
+            var partitioned = new Blog(isPartitioned: true);
+            await Assert.ThrowsAsync<TableDefinitionException>(() => PutAsync(partitioned, new Post(1)));
+            await Assert.ThrowsAsync<InvalidRequestException>(() => partitioned.Posts.GetAsync(_client, new(1)));
+            var notUnique = _old.Posts.Index("slug", post => new(post.Slug));
+            await Assert.ThrowsAsync<TableDefinitionException>(() => notUnique.CountAsync(_client));
+            var unstable = new OldBlog();
+            unstable.Posts.Index("random", _ => new(Guid.NewGuid()));
+            await Assert.ThrowsAsync<InvalidOperationException>(() => PutAsync(unstable, new Post(1)));
+        });
+
+    private Task PutAsync(OldBlog program, params Post[] posts) =>
+        _client.RunAsync(transaction => Task.WhenAll(posts.Select(post => program.Posts.PutAsync(transaction, post))));
+
+    private async Task ExpectAsync(TikvIndex<Post> index, TupleRange range, params int[] ids)
+    {
+        Assert.Equal(ids, await index.ScanAsync(_client, range).Select(post => post.Id).ToArrayAsync());
+        Assert.Equal(ids.Length, await index.CountAsync(_client, range));
+        var backwards = new List<int>();
+        string? token = null;
+        do
+        {
+            (var posts, token) = await index.PageAsync(_client, range, token, new() { Limit = 2, Reverse = true });
+            backwards.AddRange(posts.Select(post => post.Id));
+        } while (token is not null);
+        Assert.Equal(ids.Reverse(), backwards);
+    }
+}
