@@ -42,7 +42,7 @@ internal static class PostgresCommand
 
             Compares an embedded node with one PostgreSQL, and three nodes with a PostgreSQL that has two standbys.
             Starts them in temporary directories, and runs the same workloads on them in turns. All rows take about
-            21 minutes. Nothing else should run on the machine.
+            29 minutes. Nothing else should run on the machine.
 
             Example: ./tkv measure postgres read transfer --shape embedded --callers 32
             """

@@ -12,6 +12,10 @@ internal sealed class PostgresDatabase(NpgsqlDataSource pool) : IDatabase
     private static readonly string _scan =
         $"SELECT k, v FROM accounts WHERE k >= $1 ORDER BY k LIMIT {Workload.ScanLength}";
 
+    public IArticles Articles => field ??= new MartenArticles(pool);
+
+    public Task AnalyzeAsync(CancellationToken cancellation) => ExecuteAsync("VACUUM ANALYZE", [], cancellation);
+
     public async Task LoadAsync(CancellationToken cancellation)
     {
         await ExecuteAsync("CREATE TABLE accounts (k bytea PRIMARY KEY, v bytea NOT NULL)", [], cancellation);
@@ -31,8 +35,6 @@ internal sealed class PostgresDatabase(NpgsqlDataSource pool) : IDatabase
                 await copy.WriteRowAsync(cancellation, key, value);
             await copy.CompleteAsync(cancellation);
         }
-
-        await ExecuteAsync("VACUUM ANALYZE accounts", [], cancellation);
     }
 
     public Task<byte[]?> ReadAsync(byte[] key, CancellationToken cancellation) =>

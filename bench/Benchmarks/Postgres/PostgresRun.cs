@@ -37,7 +37,11 @@ internal sealed class PostgresRun
             await using var pool = postgresServers?.Start(standbys: shape == Cluster ? 2 : 0);
             var postgres = pool is null ? null : new PostgresDatabase(pool);
             if (postgres is not null)
+            {
                 await postgres.LoadAsync(cancellation);
+                await LoadArticlesAsync(postgres, cancellation);
+                await postgres.AnalyzeAsync(cancellation);
+            }
 
             await using var servers = new OwnServers();
             var client =
@@ -46,6 +50,7 @@ internal sealed class PostgresRun
                     : await servers.StartEmbeddedAsync(cancellation);
             var ours = new OwnDatabase(client.Transactions);
             await ours.LoadAsync(cancellation);
+            await LoadArticlesAsync(ours, cancellation);
             await servers.WaitForBalanceAsync(cancellation);
 
             foreach (var workload in Workloads)
@@ -87,6 +92,14 @@ internal sealed class PostgresRun
         {
             throw new CommandException(ExitCode.Failed, $"a request to PostgreSQL failed: {e.Message}");
         }
+    }
+
+    private async Task LoadArticlesAsync(IDatabase database, CancellationToken cancellation)
+    {
+        if (!Workloads.Any(workload => workload.UsesArticles))
+            return;
+        foreach (var articles in Article.Generate())
+            await database.Articles.InsertAsync(articles, cancellation);
     }
 
     private static Task<Turn> TakeTurnAsync(

@@ -20,9 +20,14 @@ internal sealed record Workload(string Id, string Title, Func<IDatabase, LoadGen
         new("hot", "transfer with locks, one of 4 hot keys", HotTransfer),
         new("batch", $"batch get of {BatchKeys} random keys", BatchGet),
         new("count", "count 10,000 keys", Count),
-        // This comes last, because it adds keys between the accounts.
+        // This follows the reads of accounts, because it adds keys between them.
         new("insert", "insert a row with three index entries", Insert),
+        new("table-get", "look up by a unique index", FindArticle) { UsesArticles = true },
+        new("table-page", $"the newest {Article.PageSize} by an index", ListArticles) { UsesArticles = true },
+        new("table-insert", "insert with two indexes", InsertArticle) { UsesArticles = true },
     ];
+
+    public bool UsesArticles { get; init; }
 
     public LoadOptions Load(int callers, TimeSpan duration) =>
         new()
@@ -76,6 +81,27 @@ internal sealed record Workload(string Id, string Title, Func<IDatabase, LoadGen
 
     private static LoadGenerator.Operation Insert(IDatabase database) =>
         (_, value, cancellation) => database.InsertAsync([NewKey(), NewKey(), NewKey(), NewKey()], value, cancellation);
+
+    private static LoadGenerator.Operation FindArticle(IDatabase database) =>
+        async (_, _, cancellation) =>
+        {
+            if (
+                await database.Articles.FindAsync(Article.SlugOf(Random.Shared.Next(Article.Count)), cancellation)
+                is null
+            )
+                throw new CommandException(ExitCode.Failed, "a look-up did not find its article");
+        };
+
+    private static LoadGenerator.Operation ListArticles(IDatabase database) =>
+        async (_, _, cancellation) =>
+        {
+            var page = await database.Articles.NewestOfAsync(Article.AuthorOf(Random.Shared.Next()), cancellation);
+            if (page.Count != Article.PageSize)
+                throw new CommandException(ExitCode.Failed, $"a page has only {page.Count} articles");
+        };
+
+    private static LoadGenerator.Operation InsertArticle(IDatabase database) =>
+        (_, _, cancellation) => database.Articles.InsertAsync([Article.Of(Random.Shared.NextInt64())], cancellation);
 
     private static byte[] NewKey() =>
         [.. Accounts.RandomColdKey(), .. BitConverter.GetBytes(Random.Shared.NextInt64())];
