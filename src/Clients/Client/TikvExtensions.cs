@@ -203,12 +203,22 @@ public static class TikvExtensions
     {
         if (reader is IRawClient)
             throw new InvalidRequestException("counters are transactional keys: read them from a snapshot");
-        var start = CounterEncoding.KeyOfShard(counter, 0);
-        var end = CounterEncoding.KeyOfShard(counter, CounterEncoding.Shards);
+        var (start, end) = CounterEncoding.RangeOf(counter);
         Int128 sum = 0;
         await foreach (var (key, value) in reader.ScanAsync(start, end, null, cancellationToken).ConfigureAwait(false))
             sum += CounterEncoding.Parse(key, value);
         return checked((long)sum);
+    }
+
+    /// <summary>Deletes the keys of a counter, so that it is 0.</summary>
+    public static Task ResetCounterAsync(
+        this ITransaction transaction,
+        TikvBytes counter,
+        CancellationToken cancellationToken = default
+    )
+    {
+        var (start, end) = CounterEncoding.RangeOf(counter);
+        return transaction.DeleteRangeAsync(start, end, cancellationToken);
     }
 
     /// <summary>Writes an object as the value of a raw key (<see cref="IKeyReader.Serializer"/>).</summary>
@@ -343,7 +353,7 @@ public static class TikvExtensions
     private static Pair<T> ToObjectPair<T>(IKeyReader reader, Pair pair) =>
         new(pair.Key, ToObject<T>(reader, pair.Key, pair.Value));
 
-    internal static void ThrowIfKeysOnly(ScanOptions? options)
+    private static void ThrowIfKeysOnly(ScanOptions? options)
     {
         if (options is { KeysOnly: true })
             throw new InvalidRequestException("a scan with KeysOnly returns no objects: use ScanPrefixAsync");

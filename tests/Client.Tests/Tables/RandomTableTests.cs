@@ -48,6 +48,9 @@ public sealed class RandomTableTests
         public TableRun(int seed, HashSet<string> outcomes)
         {
             _outcomes = outcomes;
+            var thread = Environment.CurrentManagedThreadId;
+            _time.OnUse = () =>
+                Assert.True(thread == Environment.CurrentManagedThreadId, "a call has left the test's thread");
             _random = new Random(seed);
             _cluster = new FakeCluster { Time = _time, TwoPhasesOnly = OneIn(4) };
             _network = new RandomNetwork(_cluster, _random);

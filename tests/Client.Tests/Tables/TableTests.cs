@@ -80,6 +80,31 @@ public sealed class TableTests
             }
         });
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Query_sees_earlier_writes_of_its_transaction_and_no_later_ones(bool isPessimistic) =>
+        _time.Run(async () =>
+        {
+            await PutAsync(_blog, [.. Enumerable.Range(0, 260).Select(id => new Post(id, Tags: "a"))]);
+            _ = new RandomNetwork(_cluster, new Random(1));
+            await using var t = await _client.BeginAsync(new() { Pessimistic = isPessimistic });
+            var put = _blog.Posts.PutAsync(t, new(0, "fig", "ab"));
+            var page = _blog.ByTag.PageAsync(t, new("b"));
+            var get = _blog.Posts.GetAsync(t, new(0));
+            await Task.WhenAll(put, _blog.Posts.DeleteAsync(t, new(0)));
+            Assert.Equal(("fig", "fig"), ((await page).Items.Single().Slug, (await get)?.Slug));
+
+            var seen = new List<int>();
+            await foreach (var post in _blog.ByTag.ScanAsync(t))
+            {
+                seen.Add(post.Id);
+                await _blog.Posts.PutAsync(t, new(259, Tags: "c"));
+            }
+
+            Assert.Equal(Enumerable.Range(1, 259), seen);
+        });
+
     [Fact]
     public void Call_that_throws_leaves_nothing() =>
         _time.Run(async () =>
@@ -257,11 +282,12 @@ public sealed class TableTests
     public void Mistakes_in_a_declaration_are_refused() =>
         _time.Run(async () =>
         {
+            var partitioned = new Blog(isPartitioned: true);
+            await Assert.ThrowsAsync<InvalidRequestException>(() => partitioned.Posts.GetAsync(_client, new(1)));
             await PutAsync(_blog, new Post(1));
             Assert.Throws<InvalidOperationException>(() => _blog.Authors.Index("late", author => new(author.Id)));
-            var partitioned = new Blog(isPartitioned: true);
             await Assert.ThrowsAsync<TableDefinitionException>(() => PutAsync(partitioned, new Post(1)));
-            await Assert.ThrowsAsync<InvalidRequestException>(() => partitioned.Posts.GetAsync(_client, new(1)));
+            await Assert.ThrowsAsync<TableDefinitionException>(() => partitioned.Posts.CountAsync(_client, new(0)));
             var notUnique = _old.Posts.Index("slug", post => new(post.Slug));
             await Assert.ThrowsAsync<TableDefinitionException>(() => notUnique.CountAsync(_client));
             var unstable = new OldBlog();

@@ -26,6 +26,15 @@ public sealed class NumberTests
     }
 
     [Fact]
+    public async Task Reset_spares_a_counter_with_a_longer_name()
+    {
+        var client = await ConnectAsync();
+        await client.RunAsync(t => Task.WhenAll(t.AddToCounterAsync("likes:1"), t.AddToCounterAsync("likes:10")));
+        await client.RunAsync(t => t.ResetCounterAsync("likes:1"));
+        Assert.Equal((0, 1), (await client.GetCounterAsync("likes:1"), await client.GetCounterAsync("likes:10")));
+    }
+
+    [Fact]
     public async Task Blocks_grow_so_a_sequence_that_is_used_once_leaves_no_gap()
     {
         var client = await ConnectAsync();

@@ -186,7 +186,7 @@ public sealed class ContentionTests(SharedPlayground cluster, ITestOutputHelper 
                 async transaction =>
                 {
                     var sum = await transaction.GetCounterAsync(_item);
-                    await transaction.DeletePrefixAsync(_item);
+                    await transaction.ResetCounterAsync(_item);
                     return sum;
                 }
             );

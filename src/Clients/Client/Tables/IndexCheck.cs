@@ -22,7 +22,7 @@ internal sealed class IndexCheck(IndexSchema index, bool repair, CancellationTok
         foreach (var pair in pairs)
         {
             if (index.Table.Keys.Parse(TableKeys.Records, pair.Key) is { } key)
-                rows.Add(new Row(key, index.Table.Deserialize(transaction, pair)));
+                rows.Add(new Row(key, index.Table.Deserialize(transaction, pair), pair.Value));
         }
 
         // The transaction keeps what it has read, so the gets below need no requests.

@@ -128,6 +128,8 @@ internal sealed class IndexSchema(TableSchema table, string name, Func<object, I
 
     private IndexEntry EntryOf(TupleKey value, TupleKey owner)
     {
+        if (Parent is { Keys.IsPartitioned: true } && value.Decode() is [not null])
+            throw new InvalidRequestException($"{this} must return the parent's partition and key, not only {value}");
         // A reference is not local to the child's partition, because a deletion must find all children of a parent.
         if (table.Keys.IsPartitioned && Parent is null)
             value = TupleKey.FromParts(owner.Decode()[..1]).Concat(value);

@@ -28,10 +28,17 @@ internal sealed class TableCatalog(TxnContext cluster)
 
     public TransactionClient Client { get; } = new(cluster);
 
-    public static TableCatalog Of(TxnContext cluster) => _catalogs.GetValue(cluster, static own => new(own));
-
-    public static TableCatalog Of(ITransactionClient client) =>
-        client is TransactionClient own ? Of(own.Cluster) : throw Unsupported(client);
+    public static TableCatalog Of(IKeyReader reader)
+    {
+        var cluster = reader switch
+        {
+            Transaction transaction => transaction.Cluster,
+            Snapshot snapshot => snapshot.Cluster,
+            TransactionClient client => client.Cluster,
+            _ => throw Unsupported(reader),
+        };
+        return _catalogs.GetValue(cluster, static own => new(own));
+    }
 
     public static InvalidRequestException Unsupported(IKeyReader? reader) =>
         new(
@@ -71,6 +78,18 @@ internal sealed class TableCatalog(TxnContext cluster)
         if (cluster.IsTikv && tables.Exists(related => related.Children.Count > 0))
             throw new InvalidRequestException("references need a cluster of TiKvActors: TiKV cannot validate reads");
         await EditAsync(editor => editor.CreateAsync(tables), cancellation).ConfigureAwait(false);
+    }
+
+    /// <summary>Checks a reader's declaration. Any cached definition will do, because this never changes.</summary>
+    public async ValueTask CheckPartitionAsync(TableSchema table, Snapshot? snapshot, CancellationToken cancellation)
+    {
+        if (_leases.GetValueOrDefault(table.Name)?.Definition.IsPartitioned == table.Keys.IsPartitioned)
+            return;
+        var reading = snapshot is null
+            ? ReadLatestAsync(table.Name, cancellation)
+            : ReadAsync(table.Name, snapshot, cancellation);
+        var lease = await reading.ConfigureAwait(false);
+        lease?.Definition.CheckPartition(table);
     }
 
     /// <summary>Checks that an index is complete in a snapshot.</summary>
@@ -117,7 +136,24 @@ internal sealed class TableCatalog(TxnContext cluster)
             if (now >= timestamp)
                 return;
             var milliseconds = TimestampLayout.Physical((long)(timestamp - now)) + 1;
-            await Task.Delay(TimeSpan.FromMilliseconds(milliseconds), cluster.Time, cancellation).ConfigureAwait(false);
+            // A cancelled Delay would continue on another thread, which a simulation cannot replay.
+            await Task.Delay(TimeSpan.FromMilliseconds(milliseconds), cluster.Time, CancellationToken.None)
+                .WaitAsync(cancellation)
+                .ConfigureAwait(false);
+        }
+    }
+
+    /// <inheritdoc cref="DefinitionEditor.HoldAsync"/>
+    public async Task HoldAsync(string table, TupleKey record, ulong duration)
+    {
+        try
+        {
+            await EditAsync(editor => editor.HoldAsync(table, record, duration), cluster.Closing).ConfigureAwait(false);
+            await ReadLatestAsync(table, cluster.Closing).ConfigureAwait(false);
+        }
+        catch (Exception) when (cluster.Closing.IsCancellationRequested)
+        {
+            // A client that is closed doesn't retry its deletion.
         }
     }
 

@@ -121,13 +121,7 @@ internal sealed class TableDefinition
             ?? throw Undeclared($"delete from table {table.Name}", "reference", name)
         );
 
-    private static TableDefinitionException Undeclared(string action, string kind, string name) =>
-        new(
-            $"this program cannot {action}, because it doesn't declare the {kind} {name}: "
-                + $"deploy a version that does, or call the table's DropIndexAsync with \"{name}\""
-        );
-
-    private void CheckPartition(TableSchema table)
+    public void CheckPartition(TableSchema table)
     {
         if (IsPartitioned != table.Keys.IsPartitioned)
             throw new TableDefinitionException(
@@ -135,6 +129,12 @@ internal sealed class TableDefinition
                     + "declare it that way, or copy its records to a new table"
             );
     }
+
+    private static TableDefinitionException Undeclared(string action, string kind, string name) =>
+        new(
+            $"this program cannot {action}, because it doesn't declare the {kind} {name}: "
+                + $"deploy a version that does, or call the table's DropIndexAsync with \"{name}\""
+        );
 }
 
 /// <summary>Refuses unknown members, because a newer client may have added a rule that writers must follow.</summary>

@@ -1,7 +1,8 @@
 namespace TiKvActors.Client.Tables;
 
 /// <summary>A record with its primary key, which begins with the partition if there is one.</summary>
-internal sealed record Row(TupleKey Key, object Record);
+/// <param name="Value">The serialized record.</param>
+internal sealed record Row(TupleKey Key, object Record, byte[] Value);
 
 /// <summary>What this program has declared about a table. It no longer changes once the table is in use.</summary>
 internal sealed class TableSchema(string name, bool isPartitioned, Func<IKeyReader, Pair, object?> deserialize)
@@ -27,7 +28,8 @@ internal sealed class TableSchema(string name, bool isPartitioned, Func<IKeyRead
     {
         if (_isInUse || index.Parent is { _isInUse: true })
             throw new InvalidOperationException(
-                $"{index} is declared too late: declare all tables, indexes and references before the first write"
+                $"{index} is declared too late: declare all tables, indexes and references before the first write, "
+                    + "as static fields of a single class"
             );
         if (Indexes.Exists(other => other.Name == index.Name))
             throw new ArgumentException($"{index} is declared twice");
@@ -64,6 +66,8 @@ internal sealed class TableSchema(string name, bool isPartitioned, Func<IKeyRead
         return [.. values.Select(ToRow)];
 
         Row? ToRow(byte[]? value, int i) =>
-            value is null ? null : new Row(keys[i], Deserialize(reader, new Pair(storedKeys[i].ToArray(), value)));
+            value is null
+                ? null
+                : new Row(keys[i], Deserialize(reader, new Pair(storedKeys[i].ToArray(), value)), value);
     }
 }

@@ -14,7 +14,10 @@ internal sealed class TableTransaction(Transaction transaction) : ITransactionLa
     private readonly HashSet<TableSchema> _written = [];
     private readonly HashSet<(TableSchema Table, TupleKey Key)> _deletedParents = [];
 
-    public TableCatalog Catalog { get; } = TableCatalog.Of(transaction.Cluster);
+    /// <summary>Raised with the stored key and the value of an indexed record, before a write changes it.</summary>
+    public event Action<TikvBytes, byte[]>? Replacing;
+
+    public TableCatalog Catalog { get; } = TableCatalog.Of(transaction);
 
     public Transaction Transaction => transaction;
 
@@ -25,19 +28,19 @@ internal sealed class TableTransaction(Transaction transaction) : ITransactionLa
             ? own.GetLayer(static own => new TableTransaction(own))
             : throw TableCatalog.Unsupported(transaction);
 
-    /// <summary>Prepares a reader for a read of records. In a transaction, waits for earlier writes.</summary>
-    public static async ValueTask BeginReadAsync(IKeyReader reader, CancellationToken cancellation)
+    /// <summary>Waits for earlier calls.</summary>
+    public async Task<IDisposable> TakeTurnAsync(CancellationToken cancellation)
     {
-        if (reader is Snapshot or TransactionClient)
-            return;
-        using var turn = await Of(reader).TakeTurnAsync(cancellation).ConfigureAwait(false);
+        var cluster = transaction.Cluster;
+        return await cluster
+            .CallTurns.EnterAsync(this, cluster.Options.MaxTransactionTime, cancellation)
+            .ConfigureAwait(false)
+            ?? throw new DeadlineExceededException("earlier calls of the transaction have exceeded MaxTransactionTime");
     }
 
-    /// <summary>Checks that the transaction can query an index.</summary>
-    public async Task BeginQueryAsync(IndexSchema index, CancellationToken cancellation)
+    /// <summary>Checks that the transaction can query an index. The caller has the turn.</summary>
+    public async Task CheckReadyAsync(IndexSchema index, CancellationToken cancellation)
     {
-        using var running = transaction.StartCall();
-        using var turn = await TakeTurnAsync(cancellation).ConfigureAwait(false);
         var snapshot = await transaction.FixSnapshotAsync(cancellation).ConfigureAwait(false);
         var lease = await Catalog.CheckReadyAsync(index, snapshot, cancellation).ConfigureAwait(false);
         // A serializable commit can validate the query only while the index is maintained.
@@ -83,6 +86,9 @@ internal sealed class TableTransaction(Transaction transaction) : ITransactionLa
 
     /// <summary>Makes the commit honor a lease, unless it has one for the table. The caller has the turn.</summary>
     public void RelyOn(string table, DefinitionLease lease) => _leases.TryAdd(table, lease);
+
+    public void NoteReplacing(TableSchema table, Row old) =>
+        Replacing?.Invoke(table.Keys.RecordKeyOf(old.Key), old.Value);
 
     public void NoteDeletedParent(TableSchema table, TupleKey key)
     {
@@ -147,13 +153,7 @@ internal sealed class TableTransaction(Transaction transaction) : ITransactionLa
         // Other clients need a lease to notice the hold. Then one attempt may still fail, and the next one must fit.
         var attempt = Math.Min(cluster.HighestTimestamp - transaction.ReadTimestamp, DefinitionLease.Duration);
         var duration = DefinitionLease.Duration + 3 * attempt;
-        cluster.Background.Run(async () =>
-        {
-            await Catalog
-                .EditAsync(editor => editor.HoldAsync(table.Name, lost.Key, duration), CancellationToken.None)
-                .ConfigureAwait(false);
-            await Catalog.ReadLatestAsync(table.Name, CancellationToken.None).ConfigureAwait(false);
-        });
+        cluster.Background.Run(() => Catalog.HoldAsync(table.Name, lost.Key, duration));
 
         bool HasEntry(IndexSchema reference, TupleKey parent)
         {
@@ -164,13 +164,4 @@ internal sealed class TableTransaction(Transaction transaction) : ITransactionLa
 
     private static TxnRetryableException DefinitionHasChanged(string table) =>
         new($"the indexes of table {table} have changed during the transaction: run it again");
-
-    private async Task<IDisposable> TakeTurnAsync(CancellationToken cancellation)
-    {
-        var cluster = transaction.Cluster;
-        return await cluster
-            .CallTurns.EnterAsync(this, cluster.Options.MaxTransactionTime, cancellation)
-            .ConfigureAwait(false)
-            ?? throw new DeadlineExceededException("earlier calls of the transaction have exceeded MaxTransactionTime");
-    }
 }

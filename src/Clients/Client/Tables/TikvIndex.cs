@@ -1,13 +1,12 @@
 using System.Runtime.CompilerServices;
 using TiKvActors.Client.Tables;
-using TiKvActors.Client.Transactions;
 
 namespace TiKvActors.Client;
 
 /// <summary>
 /// Finds the records of a <see cref="TikvTable{T}"/> by their values. A query returns a record once for each of its
 /// values in the range, in the order of the values and then of the keys. It is complete for its snapshot and the
-/// transaction's own writes, or throws an <see cref="IndexNotReadyException"/>. Thread-safe.
+/// transaction's earlier writes, or throws an <see cref="IndexNotReadyException"/>. Thread-safe.
 /// </summary>
 public class TikvIndex<T>
     where T : class
@@ -32,10 +31,9 @@ public class TikvIndex<T>
         [EnumeratorCancellation] CancellationToken cancellationToken = default
     )
     {
-        TikvExtensions.ThrowIfKeysOnly(options);
-        using var own = await BeginQueryAsync(reader, cancellationToken).ConfigureAwait(false);
+        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
         await foreach (
-            var row in Schema.ScanAsync(own ?? reader, KeysOf(range), options, cancellationToken).ConfigureAwait(false)
+            var row in Schema.ScanAsync(view, KeysOf(range), options, cancellationToken).ConfigureAwait(false)
         )
             yield return (T)row.Record;
     }
@@ -50,13 +48,10 @@ public class TikvIndex<T>
         CancellationToken cancellationToken = default
     )
     {
-        TikvExtensions.ThrowIfKeysOnly(options);
-        using var own = await BeginQueryAsync(reader, cancellationToken).ConfigureAwait(false);
-        reader = own ?? reader;
-        var entries = await reader
-            .ScanPageAsync(KeysOf(range), continuationToken, options, cancellationToken)
+        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
+        var entries = await view.ScanPageAsync(KeysOf(range), continuationToken, options, cancellationToken)
             .ConfigureAwait(false);
-        var rows = await Schema.LoadAsync(reader, entries.Items, cancellationToken).ConfigureAwait(false);
+        var rows = await Schema.LoadAsync(view, entries.Items, cancellationToken).ConfigureAwait(false);
         return new Page<T>(rows.Select(row => row?.Record).OfType<T>().ToList(), entries.ContinuationToken);
     }
 
@@ -69,8 +64,8 @@ public class TikvIndex<T>
         CancellationToken cancellationToken = default
     )
     {
-        using var own = await BeginQueryAsync(reader, cancellationToken).ConfigureAwait(false);
-        return await (own ?? reader).CountAsync(KeysOf(range), limit, cancellationToken).ConfigureAwait(false);
+        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
+        return await view.CountAsync(KeysOf(range), limit, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -101,30 +96,8 @@ public class TikvIndex<T>
         CancellationToken cancellationToken = default
     ) => NewJob(transactions, progress, cancellationToken).VerifyAsync(Schema, repair);
 
-    /// <summary>Checks that the index is ready.</summary>
-    /// <returns>A new snapshot if the reader has none, so that entries and records agree; otherwise null.</returns>
-    private protected async ValueTask<ISnapshot?> BeginQueryAsync(IKeyReader reader, CancellationToken cancellation)
-    {
-        var own = reader is TransactionClient client
-            ? await client.SnapshotAsync(cancellation).ConfigureAwait(false)
-            : null;
-        try
-        {
-            if ((own ?? reader) is Snapshot snapshot)
-                await TableCatalog
-                    .Of(snapshot.Cluster)
-                    .CheckReadyAsync(Schema, snapshot, cancellation)
-                    .ConfigureAwait(false);
-            else
-                await TableTransaction.Of(reader).BeginQueryAsync(Schema, cancellation).ConfigureAwait(false);
-            return own;
-        }
-        catch
-        {
-            own?.Dispose();
-            throw;
-        }
-    }
+    private protected ValueTask<TableReader> OpenAsync(IKeyReader reader, CancellationToken cancellation) =>
+        TableReader.OpenAsync(reader, Schema.Table, Schema, cancellation);
 
     private KeyRange KeysOf(TupleRange? range) => Schema.Table.Keys.RangeOf(Schema.Section, range);
 
@@ -146,12 +119,11 @@ public sealed class TikvUniqueIndex<T> : TikvIndex<T>
     public async Task<T?> GetAsync(IKeyReader reader, TupleKey value, CancellationToken cancellationToken = default)
     {
         TikvBytes key = Schema.Table.Keys.WholeKeyOf(Schema.Section, value);
-        using var own = await BeginQueryAsync(reader, cancellationToken).ConfigureAwait(false);
-        reader = own ?? reader;
-        if (await reader.GetAsync(key, cancellationToken).ConfigureAwait(false) is not { } entry)
+        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
+        if (await view.GetAsync(key, cancellationToken).ConfigureAwait(false) is not { } entry)
             return null;
         var rows = await Schema
-            .LoadAsync(reader, [new Pair(key.ToArray(), entry)], cancellationToken)
+            .LoadAsync(view, [new Pair(key.ToArray(), entry)], cancellationToken)
             .ConfigureAwait(false);
         return (T?)rows[0]?.Record;
     }

@@ -30,7 +30,7 @@ public sealed class TikvTable<T>
 
     /// <summary>Declares a table. Its first write creates it.</summary>
     /// <param name="name">Identifies the table in its keyspace. It cannot contain a dot.</param>
-    /// <param name="key">Returns the primary key, without nulls. It must stay the same in later versions.</param>
+    /// <param name="key">Returns the primary key, without nulls and without the partition. Never change it.</param>
     /// <param name="partition">
     /// Returns the partition, such as a tenant, whose records and entries are stored together. Each key and each query
     /// that you pass then begins with the partition, and values are unique within it. Null: no partitions.
@@ -92,8 +92,8 @@ public sealed class TikvTable<T>
     /// <summary>Reads a record. Returns null if it is absent.</summary>
     public async Task<T?> GetAsync(IKeyReader reader, TupleKey key, CancellationToken cancellationToken = default)
     {
-        await TableTransaction.BeginReadAsync(reader, cancellationToken).ConfigureAwait(false);
-        return await reader.GetObjectAsync<T>(Keys.RecordKeyOf(key), cancellationToken).ConfigureAwait(false);
+        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
+        return await view.GetObjectAsync<T>(Keys.RecordKeyOf(key), cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Reads records, in the order of the keys. Returns null for those that are absent.</summary>
@@ -104,8 +104,8 @@ public sealed class TikvTable<T>
     )
     {
         var storedKeys = keys.Select(Keys.RecordKeyOf).ToList();
-        await TableTransaction.BeginReadAsync(reader, cancellationToken).ConfigureAwait(false);
-        return await reader.BatchGetObjectsAsync<T>(storedKeys, cancellationToken).ConfigureAwait(false);
+        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
+        return await view.BatchGetObjectsAsync<T>(storedKeys, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Reads and locks a record, like SELECT ... FOR UPDATE in SQL.</summary>
@@ -117,7 +117,7 @@ public sealed class TikvTable<T>
         CancellationToken cancellationToken = default
     )
     {
-        await TableTransaction.BeginReadAsync(transaction, cancellationToken).ConfigureAwait(false);
+        using var turn = await OpenAsync(transaction, cancellationToken).ConfigureAwait(false);
         return await transaction
             .LockObjectAsync<T>(Keys.RecordKeyOf(key), wait, cancellationToken)
             .ConfigureAwait(false);
@@ -132,15 +132,13 @@ public sealed class TikvTable<T>
         [EnumeratorCancellation] CancellationToken cancellationToken = default
     )
     {
-        TikvExtensions.ThrowIfKeysOnly(options);
         var keys = Keys.RangeAround(TableKeys.Records, range);
         options?.Check(keys.Start.Span, keys.End.Span);
-        await TableTransaction.BeginReadAsync(reader, cancellationToken).ConfigureAwait(false);
+        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
         var pairs = Keys.SpansPartitions(range)
-            ? reader
-                .ScanAsync(keys, new ScanOptions { Reverse = options is { Reverse: true } }, cancellationToken)
+            ? view.ScanAsync(keys, (options ?? new()) with { Limit = null }, cancellationToken)
                 .Where(pair => Keys.PartsOf(TableKeys.Records, pair.Key) is not null)
-            : reader.ScanAsync(keys, options, cancellationToken);
+            : view.ScanAsync(keys, options, cancellationToken);
         if (options?.Limit is { } limit)
             pairs = pairs.Take(limit);
         await foreach (var pair in pairs.ConfigureAwait(false))
@@ -157,12 +155,13 @@ public sealed class TikvTable<T>
         CancellationToken cancellationToken = default
     )
     {
-        await TableTransaction.BeginReadAsync(reader, cancellationToken).ConfigureAwait(false);
+        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
         var keys = Keys.RangeOf(TableKeys.Records, range);
-        var page = await reader
-            .ScanObjectPageAsync<T>(keys, continuationToken, options, cancellationToken)
-            .ConfigureAwait(false);
-        return new Page<T>(page.Items.Select(pair => pair.Value!).ToList(), page.ContinuationToken);
+        var page = await view.ScanPageAsync(keys, continuationToken, options, cancellationToken).ConfigureAwait(false);
+        return new Page<T>(
+            page.Items.Select(pair => (T)_schema.Deserialize(view, pair)).ToList(),
+            page.ContinuationToken
+        );
     }
 
     /// <summary>Counts records in the stores. The time grows with their number.</summary>
@@ -174,9 +173,8 @@ public sealed class TikvTable<T>
         CancellationToken cancellationToken = default
     )
     {
-        await TableTransaction.BeginReadAsync(reader, cancellationToken).ConfigureAwait(false);
-        return await reader
-            .CountAsync(Keys.RangeOf(TableKeys.Records, range), limit, cancellationToken)
+        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
+        return await view.CountAsync(Keys.RangeOf(TableKeys.Records, range), limit, cancellationToken)
             .ConfigureAwait(false);
     }
 
@@ -273,22 +271,24 @@ public sealed class TikvTable<T>
         return record => values((T)record);
     }
 
+    private ValueTask<TableReader> OpenAsync(IKeyReader reader, CancellationToken cancellation) =>
+        TableReader.OpenAsync(reader, _schema, index: null, cancellation);
+
     private async Task StoreAsync(ITransaction transaction, T record, Op op, CancellationToken cancellation)
     {
         var tables = TableTransaction.Of(transaction);
-        var given = new Row(KeyOf(record), record);
+        var given = new Row(KeyOf(record), record, transaction.Serializer.Serialize(record));
         if (given.Key == default || given.Key.Decode().Contains(null))
             throw new InvalidRequestException($"the key {given.Key} of table {Name} is empty or contains a null");
         // Later writes compute the entries to delete from the stored record, so it must have the same ones.
-        var value = transaction.Serializer.Serialize(record);
-        var copy = (T)_schema.Deserialize(transaction, new Pair(Keys.RecordKeyOf(given.Key).ToArray(), value));
-        var row = new Row(KeyOf(copy), copy);
+        var copy = (T)_schema.Deserialize(transaction, new Pair(Keys.RecordKeyOf(given.Key).ToArray(), given.Value));
+        var row = new Row(KeyOf(copy), copy, given.Value);
         var unstable = _schema.Indexes.Find(index => !index.ValuesOf(row).ToHashSet().SetEquals(index.ValuesOf(given)));
         if (row.Key != given.Key || unstable is not null)
             throw new InvalidOperationException(
                 $"the function of {unstable?.ToString() ?? $"table {Name}"} has another result for the stored copy of "
                     + $"record {given.Key}: it must depend only on members that are stored"
             );
-        await tables.WriteAsync(plan => plan.StoreAsync(_schema, row, value, op), cancellation).ConfigureAwait(false);
+        await tables.WriteAsync(plan => plan.StoreAsync(_schema, row, op), cancellation).ConfigureAwait(false);
     }
 }

@@ -18,12 +18,12 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
     private long _bytes;
 
     /// <param name="op">Put or Insert.</param>
-    public async Task StoreAsync(TableSchema table, Row row, byte[] value, Op op)
+    public async Task StoreAsync(TableSchema table, Row row, Op op)
     {
         var definition = await tables.OpenAsync(table, cancellation).ConfigureAwait(false);
         var needsOld = op == Op.Put && definition.Indexes.Count > 0;
         var old = needsOld ? await ReadForUpdateAsync(table, row.Key).ConfigureAwait(false) : null;
-        Add(new KeyWrite(op, table.Keys.RecordKeyOf(row.Key), value));
+        Add(new KeyWrite(op, table.Keys.RecordKeyOf(row.Key), row.Value));
         var added = ChangeEntries(table, definition, old, row);
         // A record may be its own parent.
         var references = added.FindAll(entry => entry.ParentKey is { } parent && !_writes.ContainsKey(parent));
@@ -89,6 +89,8 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
     /// <returns>The added entries.</returns>
     private List<IndexEntry> ChangeEntries(TableSchema table, TableDefinition definition, Row? before, Row? after)
     {
+        if (before is not null)
+            tables.NoteReplacing(table, before);
         var added = new List<IndexEntry>();
         foreach (var index in table.Indexes)
         {

@@ -18,6 +18,8 @@ internal static class CounterEncoding
         return [.. counter.Span, .. suffix.Span];
     }
 
+    public static KeyRange RangeOf(TikvBytes counter) => new(KeyOfShard(counter, 0), KeyOfShard(counter, Shards));
+
     public static string Format(long number) => number.ToString(CultureInfo.InvariantCulture);
 
     /// <param name="value">Null if the key is absent, which counts as 0.</param>

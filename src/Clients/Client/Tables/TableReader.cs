@@ -1,0 +1,124 @@
+using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
+using TiKvActors.Client.Transactions;
+
+namespace TiKvActors.Client.Tables;
+
+/// <summary>
+/// The keys as one read of a table sees them. A query reads entries and then records, and both steps must see the same
+/// state: one snapshot, and only those writes of its transaction that were called before it.
+/// </summary>
+internal sealed class TableReader(IKeyReader source) : IKeyReader, IDisposable
+{
+    private IKeyReader _source = source;
+    private ISnapshot? _ownSnapshot;
+    private TableTransaction? _transaction;
+
+    /// <summary>Holds back later writes until the first read has its place among the transaction's calls.</summary>
+    private IDisposable? _turn;
+
+    /// <summary>The original values of the records that later writes have changed; null if none.</summary>
+    private volatile ConcurrentDictionary<TikvBytes, byte[]>? _originals;
+
+    public ITikvSerializer Serializer => _source.Serializer;
+
+    /// <param name="index">The index that must be ready; null for a read of records.</param>
+    public static async ValueTask<TableReader> OpenAsync(
+        IKeyReader source,
+        TableSchema table,
+        IndexSchema? index,
+        CancellationToken cancellation
+    )
+    {
+        var reader = new TableReader(source);
+        try
+        {
+            await reader.PrepareAsync(table, index, cancellation).ConfigureAwait(false);
+            return reader;
+        }
+        catch
+        {
+            reader.Dispose();
+            throw;
+        }
+    }
+
+    public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken) =>
+        EndTurn(_source.GetAsync(key, cancellationToken));
+
+    public Task<long> CountAsync(KeyRange range, int? limit, CancellationToken cancellationToken) =>
+        EndTurn(_source.CountAsync(range, limit, cancellationToken));
+
+    public async Task<IReadOnlyList<byte[]?>> BatchGetAsync(
+        IReadOnlyList<TikvBytes> keys,
+        CancellationToken cancellationToken
+    )
+    {
+        var values = await EndTurn(_source.BatchGetAsync(keys, cancellationToken)).ConfigureAwait(false);
+        return _originals is null
+            ? values
+            : [.. keys.Zip(values, (key, now) => _originals.GetValueOrDefault(key) ?? now)];
+    }
+
+    public async IAsyncEnumerable<Pair> ScanAsync(
+        TikvBytes start,
+        TikvBytes end,
+        ScanOptions? options,
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
+    {
+        if (options is { KeysOnly: true })
+            throw new InvalidRequestException("a table or an index returns records: don't set KeysOnly");
+        var scan = _source.ScanAsync(start, end, options, cancellationToken).ConfigureAwait(false);
+        await using var pairs = scan.GetAsyncEnumerator();
+        while (await EndTurn(pairs.MoveNextAsync()))
+            yield return pairs.Current;
+    }
+
+    public void Dispose()
+    {
+        _turn?.Dispose();
+        _ownSnapshot?.Dispose();
+        _transaction?.Replacing -= KeepOriginal;
+    }
+
+    private async ValueTask PrepareAsync(TableSchema table, IndexSchema? index, CancellationToken cancellation)
+    {
+        var catalog = TableCatalog.Of(_source);
+        using var running = (_source as Transaction)?.StartCall();
+        if (_source is Transaction)
+        {
+            _transaction = TableTransaction.Of(_source);
+            _turn = await _transaction.TakeTurnAsync(cancellation).ConfigureAwait(false);
+        }
+
+        if (index is null)
+        {
+            await catalog.CheckPartitionAsync(table, _source as Snapshot, cancellation).ConfigureAwait(false);
+        }
+        else if (_transaction is not null)
+        {
+            _transaction.Replacing += KeepOriginal;
+            await _transaction.CheckReadyAsync(index, cancellation).ConfigureAwait(false);
+        }
+        else
+        {
+            if (_source is TransactionClient client)
+                _ownSnapshot = await client.SnapshotAsync(cancellation).ConfigureAwait(false);
+            _source = _ownSnapshot ?? _source;
+            await catalog.CheckReadyAsync(index, (Snapshot)_source, cancellation).ConfigureAwait(false);
+        }
+    }
+
+    private void KeepOriginal(TikvBytes key, byte[] value)
+    {
+        _originals ??= [];
+        _originals.TryAdd(key, value);
+    }
+
+    private TCall EndTurn<TCall>(TCall started)
+    {
+        _turn?.Dispose();
+        return started;
+    }
+}
