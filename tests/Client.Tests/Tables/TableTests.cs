@@ -278,6 +278,38 @@ public sealed class TableTests
             }
         });
 
+    /// <summary>The conflicts name the record's entry, whose key changes with each commit.</summary>
+    [Theory]
+    [InlineData(false, 1)]
+    [InlineData(true, -1)]
+    public void Writers_of_a_popular_record_queue_for_it(bool isUnique, int step) =>
+        _time.Run(async () =>
+        {
+            const int callers = 64;
+            var posts = _old.Posts;
+            Func<Post, TupleKey> value = post => new(post.Author);
+            var index = isUnique ? posts.UniqueIndex("author", value) : posts.Index("author", value);
+            await PutAsync(_old, new Post(1, Author: 0));
+            _ = new RandomNetwork(_cluster, new Random(1));
+            var attempts = 0;
+            await Task.WhenAll(Enumerable.Range(0, callers).Select(_ => CallAsync()));
+            Assert.Equal(1, await index.CountAsync(_client, new(4 * callers * step)));
+            Assert.InRange(attempts / (4.0 * callers), 1, 2.5);
+
+            async Task CallAsync()
+            {
+                for (var i = 0; i < 4; i++)
+                    await _client.RunAsync(UpdateAsync);
+            }
+
+            async Task UpdateAsync(ITransaction transaction)
+            {
+                attempts++;
+                var post = await posts.GetAsync(transaction, new(1));
+                await posts.PutAsync(transaction, post! with { Author = post.Author + step });
+            }
+        });
+
     [Fact]
     public void Mistakes_in_a_declaration_are_refused() =>
         _time.Run(async () =>

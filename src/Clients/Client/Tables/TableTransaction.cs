@@ -13,6 +13,7 @@ internal sealed class TableTransaction(Transaction transaction) : ITransactionLa
     private readonly Dictionary<string, DefinitionLease> _leases = [];
     private readonly HashSet<TableSchema> _written = [];
     private readonly HashSet<(TableSchema Table, TupleKey Key)> _deletedParents = [];
+    private readonly Dictionary<TikvBytes, TikvBytes> _recordByEntry = [];
 
     /// <summary>Raised with the stored key and the value of an indexed record, before a write changes it.</summary>
     public event Action<TikvBytes, byte[]>? Replacing;
@@ -89,6 +90,19 @@ internal sealed class TableTransaction(Transaction transaction) : ITransactionLa
 
     public void NoteReplacing(TableSchema table, Row old) =>
         Replacing?.Invoke(table.Keys.RecordKeyOf(old.Key), old.Value);
+
+    /// <summary>Notes an entry that is added or deleted because an existing record changes.</summary>
+    public void NoteChanged(IndexEntry entry)
+    {
+        lock (_gate)
+            _recordByEntry[entry.Key] = entry.Index.Table.Keys.RecordKeyOf(entry.Owner);
+    }
+
+    public TikvBytes OriginOf(TikvBytes key)
+    {
+        lock (_gate)
+            return _recordByEntry.GetValueOrDefault(key, key);
+    }
 
     public void NoteDeletedParent(TableSchema table, TupleKey key)
     {

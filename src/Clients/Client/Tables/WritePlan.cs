@@ -101,6 +101,7 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
             foreach (var entry in oldEntries.Except(newEntries).Where(entry => !entry.IsTooLong))
             {
                 Add(new KeyWrite(Op.Del, entry.Key));
+                tables.NoteChanged(entry);
                 if (!stored.IsComplete && entry.IsUnique)
                     _doubtful.Add(entry);
             }
@@ -114,6 +115,8 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
             if (entry.IsTooLong)
                 throw new InvalidRequestException(entry.TooLongError);
             Add(new KeyWrite(entry.IsUnique ? Op.Insert : Op.Put, entry.Key, entry.ToStoredValue()));
+            if (before is not null)
+                tables.NoteChanged(entry);
         }
 
         return added;

@@ -13,6 +13,9 @@ internal interface ITransactionLayer
     /// <summary>Returns the error in the layer's terms if the key is one of its own; otherwise unchanged.</summary>
     KeyExistsException Explain(KeyExistsException error);
 
+    /// <summary>Returns the key whose change has caused the write of a key; usually the key itself.</summary>
+    TikvBytes OriginOf(TikvBytes key);
+
     /// <summary>Called when a conflict ends the transaction.</summary>
     void NoteConflict(WriteConflictException conflict);
 }

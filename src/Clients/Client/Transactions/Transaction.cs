@@ -624,7 +624,9 @@ internal sealed class Transaction : ITransaction
         if (failure is not WriteConflictException conflict)
             return;
         _layer?.NoteConflict(conflict);
-        var key = _cluster.Keys.ToRequestKey(conflict.Key);
+        // A record's index entries change with each commit, so retries must queue for the record.
+        var origin = _layer?.OriginOf(conflict.Key) ?? conflict.Key;
+        var key = _cluster.Keys.ToRequestKey(origin.Span);
         using (_lifetime.Enter())
         {
             var claimed = _isPessimistic ? _locks?.Order ?? [] : _writes.Keys.Select(own => own.RequestKey);
