@@ -174,9 +174,11 @@ public sealed class RandomTableTests
         {
             var crash = new CancellationTokenSource();
             _network.Later(40_000, crash.Cancel);
+            var isBuilt = false;
             try
             {
                 await index.BuildAsync(client, progress: null, crash.Token);
+                isBuilt = true;
                 var report = await index.VerifyAsync(client, repair: OneIn(2));
                 Assert.Equal((0, 0, 0), (report.MissingEntries, report.StaleEntries, report.ViolationCount));
                 if (!OneIn(6))
@@ -184,6 +186,7 @@ public sealed class RandomTableTests
             }
             catch (IndexBuildException e)
             {
+                Assert.False(isBuilt, e.Message);
                 foreach (var violation in e.Report.Violations)
                     await client.RunAsync(transaction => _blog.Posts.DeleteAsync(transaction, violation.Key));
                 throw;

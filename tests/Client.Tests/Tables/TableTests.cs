@@ -1,3 +1,5 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
 using TiKvActors.Client.Tests.Programs;
 using TiKvActors.Protocol.Kvrpcpb;
 
@@ -244,14 +246,47 @@ public sealed class TableTests
         {
             _old.Posts.UniqueIndex("slug", post => new(post.Slug));
             await PutAsync(_old, new(1, "Fig"), new(2, "pear"), new(3, "Pear"));
-            var lower = new OldBlog().Posts.UniqueIndex("slug", post => new(post.Slug!.ToLowerInvariant()));
+            var posts = new OldBlog().Posts;
+            var lower = posts.UniqueIndex("slug", post => new(post.Slug!.ToLowerInvariant()));
             const string Found = "3 records, 1 missing and 2 stale entries, 1 violations";
             Assert.Equal(Found, $"{await lower.VerifyAsync(_client)}");
-            Assert.Equal(Found, $"{await lower.VerifyAsync(_client, repair: true)}");
-            Assert.Equal(
-                "3 records, 0 missing and 0 stale entries, 1 violations",
-                $"{await lower.VerifyAsync(_client)}"
+            var failure = await Assert.ThrowsAsync<IndexBuildException>(() => lower.VerifyAsync(_client, repair: true));
+            Assert.Equal(Found, $"{failure.Report}");
+            Assert.Contains("repeat this call", failure.Message);
+
+            // The duplicate takes the other record's entry with it.
+            await _client.RunAsync(t => posts.DeleteAsync(t, new(3)));
+            Assert.Equal(1, (await lower.VerifyAsync(_client, repair: true)).MissingEntries);
+            await ExpectAsync(lower, TupleRange.All, 1, 2);
+        });
+
+    [Fact]
+    public void Record_that_stops_a_build_can_be_corrected_or_deleted() =>
+        _time.Run(async () =>
+        {
+            await PutAsync(_old, new(1), new(2), new(3, "Pear"));
+            var newer = new OldBlog();
+            var lower = newer.Posts.Index("slug", post => new(post.Slug!.ToLowerInvariant()));
+            var failure = await Assert.ThrowsAsync<InvalidOperationException>(() => lower.BuildAsync(_client));
+            Assert.Contains("index post.slug fails for record (1)", failure.Message);
+
+            await PutAsync(newer, new Post(1, "Fig"));
+            await _client.RunAsync(t => newer.Posts.DeleteAsync(t, new(2)));
+            await lower.BuildAsync(_client);
+            await ExpectAsync(lower, TupleRange.All, 1, 3);
+        });
+
+    [Fact]
+    public void Older_class_with_extension_data_keeps_the_members_of_a_newer_one() =>
+        _time.Run(async () =>
+        {
+            var post = new Post(1, "fig", "ab", Tenant: 3);
+            await PutAsync(_old, post);
+            var older = new TikvTable<OlderPost>("post", p => new(p.Id));
+            await _client.RunAsync(async t =>
+                await older.PutAsync(t, (await older.GetAsync(t, new(1)))! with { Slug = "pear" })
             );
+            Assert.Equal(post with { Slug = "pear" }, await _old.Posts.GetAsync(_client, new(1)));
         });
 
     [Fact]
@@ -342,5 +377,11 @@ public sealed class TableTests
             backwards.AddRange(posts.Select(post => post.Id));
         } while (token is not null);
         Assert.Equal(ids.Reverse(), backwards);
+    }
+
+    private sealed record OlderPost(int Id, string Slug)
+    {
+        [JsonExtensionData]
+        public Dictionary<string, JsonElement>? Unknown { get; init; }
     }
 }

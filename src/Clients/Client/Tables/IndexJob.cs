@@ -91,7 +91,12 @@ internal sealed class IndexJob(
                 .ConfigureAwait(false)
             && await ForEachBatchAsync(seen, keys.RangeAround(TableKeys.Records), check.FindMissingAsync)
                 .ConfigureAwait(false);
-        return isDone ? _report : throw IndexNotReadyException.Of(index.ToString());
+        if (!isDone)
+            throw IndexNotReadyException.Of(index.ToString());
+        // Duplicates share one entry, which the correction of either record deletes. So another repair must follow.
+        if (repair && _report.ViolationCount > 0)
+            throw new IndexBuildException(index.ToString(), _report);
+        return _report;
     }
 
     /// <summary>Returns the key whose value says where a later job resumes the build.</summary>

@@ -52,10 +52,10 @@ public sealed class IndexNotReadyException(string message) : TikvException(messa
         );
 }
 
-/// <summary>Records break the rule of an index. Writers maintain it, but queries cannot use it yet.</summary>
+/// <summary>A build or a repair is unfinished, because records break the rule of the index.</summary>
 public sealed class IndexBuildException(string index, IndexReport report)
     : TikvException(
-        $"{index} cannot be built: correct or delete the records and build it again, or drop it. "
+        $"{index} is incomplete: correct or delete these records and repeat this call, or drop the index. "
             + $"Violations: {report.ViolationCount}"
             + string.Concat(report.Violations.Take(10).Select(violation => $"\n  {violation.Message}"))
     )

@@ -89,6 +89,7 @@ public class TikvIndex<T>
     /// <param name="repair">Adds missing entries and deletes stale ones. All programs need the same function.</param>
     /// <param name="progress">Gets a report after each transaction.</param>
     /// <exception cref="IndexNotReadyException">The index is not built.</exception>
+    /// <exception cref="IndexBuildException">A repair has left violations. Correct them, and repair again.</exception>
     public Task<IndexReport> VerifyAsync(
         ITransactionClient transactions,
         bool repair = false,

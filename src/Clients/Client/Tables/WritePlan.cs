@@ -70,6 +70,19 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
         _requiredReads.ForEach(_transaction.RequireUnchanged);
     }
 
+    private static List<IndexEntry> OldEntriesOf(IndexSchema index, IndexDefinition stored, Row? old)
+    {
+        try
+        {
+            return index.EntriesOf(old);
+        }
+        catch (InvalidOperationException) when (!stored.IsComplete)
+        {
+            // The build fails for this record too, so it has no entries. It must be possible to correct it.
+            return [];
+        }
+    }
+
     private void Add(KeyWrite write)
     {
         _writes[write.Key] = write;
@@ -96,7 +109,7 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
         {
             if (definition.Find(index) is not { } stored)
                 continue;
-            var oldEntries = index.EntriesOf(before);
+            var oldEntries = OldEntriesOf(index, stored, before);
             var newEntries = index.EntriesOf(after);
             foreach (var entry in oldEntries.Except(newEntries).Where(entry => !entry.IsTooLong))
             {
