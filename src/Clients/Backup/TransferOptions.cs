@@ -132,8 +132,8 @@ public sealed record RestoreOptions : TransferOptions
     public bool WithSettings { get; init; }
 
     /// <summary>
-    /// Omits the grants from the restore of a whole cluster, so that access control stays off. A cluster without TLS
-    /// needs this for a backup that was taken with access control on.
+    /// Omits the grants from the restore of a whole cluster, so that access control stays off. A backup that was taken
+    /// with access control on needs this if the cluster has no TLS, or has grants that it doesn't enforce.
     /// </summary>
     public bool SkipGrants { get; init; }
 

@@ -169,6 +169,13 @@ public sealed class AccessClusterTests
             await rescuer.Backups.RestoreAsync(location, new() { Keyspace = "shop", IntoKeyspace = "copy" });
             Assert.Empty((await rescuer.Admin.Access.GetAsync()).Grants);
 
+            await target.RunAsync("rescuer", 0, "ctl user grant early admin");
+            var refusal = await Assert.ThrowsAsync<InvalidRequestException>(() =>
+                rescuer.Backups.RestoreAsync(location)
+            );
+            Assert.Contains("has grants that it doesn't enforce", refusal.Message);
+            await rescuer.Admin.Access.RemoveUserAsync("early");
+
             var notices = new List<string>();
             await rescuer.Backups.RestoreAsync(location, new() { OnNotice = notices.Add });
 

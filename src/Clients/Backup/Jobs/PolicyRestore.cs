@@ -17,7 +17,7 @@ internal sealed class PolicyRestore(
 
     /// <summary>Checks the target, and changes nothing.</summary>
     /// <returns>Null if the restore leaves the policies as they are.</returns>
-    /// <exception cref="InvalidRequestException">The target cannot enforce the grants.</exception>
+    /// <exception cref="InvalidRequestException">The target would leave protected keys open.</exception>
     public static async Task<PolicyRestore?> PrepareAsync(
         BulkClient cluster,
         Manifest manifest,
@@ -28,8 +28,17 @@ internal sealed class PolicyRestore(
         if (options is not { Keyspace: null, IntoKeyspace: null } || !BackupPlan.IsOfCluster(manifest.Summary.Scope))
             return null;
         var existing = await BackupPlan.ReadPoliciesAsync(cluster, cancellation);
+        var saved = manifest.Content!.Policies;
+        var needsAccessControl =
+            saved is { Access.IsEnabled: true } && !existing.Access.IsEnabled && !options.SkipGrants;
+        if (needsAccessControl && cluster.Connection.Environment.Options.Tls is null)
+            throw Unprotected("has no TLS: set tikv.tls");
         if (existing.Access.Grants.Count > 0)
         {
+            if (needsAccessControl)
+                throw Unprotected(
+                    "has grants that it doesn't enforce: remove them to get the backup's, or run tkv ctl access enable"
+                );
             options.OnNotice?.Invoke(
                 "the cluster has grants, so its grants, limits and backup schedules stay as they are; "
                     + StateOf(existing.Access)
@@ -37,7 +46,7 @@ internal sealed class PolicyRestore(
             return null;
         }
 
-        if (manifest.Content!.Policies is not { } saved)
+        if (saved is null)
         {
             options.OnNotice?.Invoke(
                 "warning: the backup is from a release that saved no grants, limits or backup schedules. "
@@ -46,11 +55,6 @@ internal sealed class PolicyRestore(
             return null;
         }
 
-        if (saved.Access.IsEnabled && !options.SkipGrants && cluster.Connection.Environment.Options.Tls is null)
-            throw new InvalidRequestException(
-                "the backup is of a cluster with access control, but this one has no TLS: "
-                    + $"set tikv.tls, or open the keys to every client with {SkipOption}"
-            );
         return new PolicyRestore(cluster, options, saved, existing);
     }
 
@@ -74,6 +78,12 @@ internal sealed class PolicyRestore(
         else
             await RestoreGrantsAsync(cancellation);
     }
+
+    private static InvalidRequestException Unprotected(string problemAndRemedy) =>
+        new(
+            $"the backup is of a cluster with access control, but this one {problemAndRemedy}, "
+                + $"or open the keys to every client with {SkipOption}"
+        );
 
     private static string StateOf(AccessPolicy policy) => $"access control is {(policy.IsEnabled ? "on" : "off")}";
 
