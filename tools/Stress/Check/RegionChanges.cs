@@ -20,7 +20,16 @@ internal sealed class RegionChanges(AdminApi admin, CheckOptions options, Cancel
     {
         var stores = await admin.Stores.ListAsync(cancellation);
         var target = stores.Single(s => s.Address == storeAddress).Id;
-        await admin.Regions.SplitAsync([_first, _middle, CheckLoad.Key(options.Keys)], options.Workload, cancellation);
+        await ClusterWaiter.UntilAsync(
+            "the regions are split",
+            async () =>
+            {
+                var end = CheckLoad.Key(options.Keys);
+                await admin.Regions.SplitAsync([_first, _middle, end], options.Workload, cancellation);
+                return [];
+            },
+            cancellation
+        );
         await ChangeAsync(
             $"store {target} has lost its replica",
             region => region is not null && !HasPeer(region, target),
