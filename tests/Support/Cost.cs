@@ -12,12 +12,8 @@ internal readonly record struct Cost(TimeSpan CpuTime, long AllocatedBytes)
 
     private const int Samples = 4;
     private const int NegligibleBytes = 64 << 10;
-    private const int PageBytes = 4 << 10;
 
     private static readonly TimeSpan _negligibleTime = TimeSpan.FromMilliseconds(2);
-
-    /// <summary>Only large work touches fresh pages, which is slow in a busy virtual machine.</summary>
-    private static readonly TimeSpan _pageFaultTime = TimeSpan.FromMicroseconds(10);
 
     public static Cost Of(Action work)
     {
@@ -56,6 +52,5 @@ internal readonly record struct Cost(TimeSpan CpuTime, long AllocatedBytes)
     private static Cost Min(Cost a, Cost b) =>
         new(a.CpuTime < b.CpuTime ? a.CpuTime : b.CpuTime, Math.Min(a.AllocatedBytes, b.AllocatedBytes));
 
-    private bool Exceeds(Cost limit) =>
-        AllocatedBytes > limit.AllocatedBytes || CpuTime > limit.CpuTime + AllocatedBytes / PageBytes * _pageFaultTime;
+    private bool Exceeds(Cost limit) => CpuTime > limit.CpuTime || AllocatedBytes > limit.AllocatedBytes;
 }
