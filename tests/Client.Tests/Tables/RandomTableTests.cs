@@ -8,12 +8,19 @@ namespace TiKvActors.Client.Tests.Tables;
 /// </summary>
 public sealed class RandomTableTests
 {
-    [Fact]
-    public void Queries_equal_scans_while_indexes_come_and_go()
+    /// <summary>All seeds of the full tier in one test can take so long that the runner reports a hang.</summary>
+    private const int SeedsPerTest = 20;
+
+    public static TheoryData<int> FirstSeeds =>
+        [.. Enumerable.Range(0, Tier.Count(1, 10)).Select(test => 1 + test * SeedsPerTest)];
+
+    [Theory]
+    [MemberData(nameof(FirstSeeds))]
+    public void Queries_equal_scans_while_indexes_come_and_go(int firstSeed)
     {
         var isReplay = int.TryParse(Environment.GetEnvironmentVariable("TKV_SEED"), out var only);
         var outcomes = new HashSet<string>();
-        foreach (var seed in isReplay ? [only] : Enumerable.Range(1, Tier.Count(20, 200)))
+        foreach (var seed in isReplay ? [only] : Enumerable.Range(firstSeed, SeedsPerTest))
         {
             var failure = Record.Exception(new TableRun(seed, outcomes).Run);
             Assert.True(failure is null, $"TKV_SEED={seed}: {failure}");
