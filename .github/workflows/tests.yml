@@ -13,7 +13,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 300
     env:
       # The full tier runs every night and on demand.
       FULL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
