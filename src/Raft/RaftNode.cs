@@ -180,9 +180,11 @@ internal sealed partial class RaftNode
         }
     }
 
-    /// <summary>Returns whether this peer leads, and can't append to the follower yet.</summary>
+    /// <summary>Returns whether this peer leads, and the follower lacks data or its store is unresponsive.</summary>
     public bool IsPending(ulong id) =>
-        id != Id && _progress.TryGetValue(id, out var peer) && peer.State != ReplicationState.Replicate;
+        id != Id
+        && _progress.TryGetValue(id, out var peer)
+        && (peer.State != ReplicationState.Replicate || !IsReachable(peer));
 
     /// <summary>
     /// Term of the entry at <paramref name="index"/>, or null if it is compacted away or beyond the log.

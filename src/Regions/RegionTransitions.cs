@@ -115,6 +115,31 @@ internal static class RegionTransitions
         return change;
     }
 
+    /// <summary>
+    /// Checks a change before a leader proposes it. PD counts a dead store as up for a while, so only the leader knows
+    /// whether the new voters could commit anything.
+    /// </summary>
+    /// <param name="available">The ids of the peers that respond and are up to date, including the leader.</param>
+    /// <returns>Why the leader must refuse the change; null if it may begin.</returns>
+    public static string? CheckChange(Region region, ChangePeerV2Request request, IReadOnlyCollection<ulong> available)
+    {
+        if (request.Changes.FirstOrDefault(c => c.Peer is null or { Id: 0 } or { StoreId: 0 }) is { } nowhere)
+            return $"a membership change of region {region.Id} lacks the peer's id or store: {nowhere}";
+        var (error, next) = ChangePeers(region, request);
+        if (error is not null)
+            return error;
+        var voters = FinalVoters(next);
+        var unavailable = voters.FindAll(p => !available.Contains(p.Id));
+        var keepsVoters = voters.SequenceEqual(FinalVoters(region)) || request.Changes.Count == 0;
+        if (keepsVoters || 2 * unavailable.Count < voters.Count)
+            return null;
+        return $"{MetaRegion.Describe(region.Id)} would have no majority: of its {voters.Count} new voters, "
+            + $"those on stores [{string.Join(", ", unavailable.Select(p => p.StoreId))}] are unresponsive or lagging";
+
+        static List<MetaPeer> FinalVoters(Region of) =>
+            [.. of.Peers.Where(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter)];
+    }
+
     /// <returns>Null and the new region, or the reason why the change is invalid.</returns>
     public static (string? Error, Region Region) ChangePeers(Region region, ChangePeerV2Request request)
     {

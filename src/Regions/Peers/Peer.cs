@@ -85,7 +85,7 @@ internal sealed class Peer
         Removal = new StalePeerDetector(Replica, Raft, Requests);
         Split = new PeerSplit(Replica, Validator, Requests.Proposer);
         Merge = new PeerMerge(Replica, Raft, Validator, Requests.Proposer, Removal, initial.Merge);
-        Membership = new PeerMembership(Replica, Raft, Requests.Proposer, Merge);
+        Membership = new PeerMembership(Replica, Raft, Requests.Proposer, Merge, Liveness, Storage.Segments);
         Compaction = new LogCompaction(Replica, Raft, Storage.Segments, Merge, store.RaftLogSpace);
         FollowerSpace = new FollowerSpace(Replica, Raft, Liveness, Storage.Segments, Requests.Proposer, Merge, store);
     }
@@ -218,7 +218,7 @@ internal sealed class Peer
                 Merge.Submit(merge);
                 break;
             case ChangePeersRequest change:
-                Membership.Propose(change, change.Changes);
+                Membership.Submit(change);
                 break;
             case TransferLeaderRequest transfer:
                 Transfer.Submit(transfer);
@@ -320,29 +320,17 @@ internal sealed class Peer
             Replica.Out.ExpeditePull = true;
     }
 
-    /// <summary>
-    /// Returns the peer's part of a <see cref="Stores.ReplicaAvailability"/>. Followers of a hot region always lack the
-    /// newest entries, so one lags only if it lacks more than the leader keeps in memory.
-    /// </summary>
-    public Protocol.ReplicaReport Report()
-    {
-        var needed = Math.Min(
-            Raft.CommittedIndex,
-            Math.Max(Raft.TruncatedIndex, Storage.Segments.IndexKeeping(Replica.Config.Raft.MaxCachedLogBytes))
-        );
-        var lagging = Raft.Followers.Where(f =>
-            f.State != ReplicationState.Replicate || f.SilentChecks >= 2 || f.MatchIndex < needed
-        );
-        return new()
+    /// <summary>Returns the peer's part of a <see cref="Stores.ReplicaAvailability"/>.</summary>
+    public Protocol.ReplicaReport Report() =>
+        new()
         {
             RegionId = Region.Id,
             Peers = { Region.Peers },
             Term = Raft.Term,
             Leads = IsLeader,
-            LaggingPeerIds = { lagging.Select(f => f.Id) },
+            LaggingPeerIds = { Membership.FindLagging() },
             DegradedPeerIds = { Raft.Followers.Select(f => f.Id).Where(Liveness.IsDegraded) },
         };
-    }
 
     // ---- ticks
 

@@ -4,6 +4,7 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
+using TiKvActors.Regions.Liveness;
 
 namespace TiKvActors.Regions.Peers;
 
@@ -16,7 +17,14 @@ namespace TiKvActors.Regions.Peers;
 /// components/raftstore/src/store/unsafe_recovery.rs.
 /// </para>
 /// </summary>
-internal sealed class PeerMembership(Replica replica, RaftNode raft, Proposer proposer, PeerMerge merge)
+internal sealed class PeerMembership(
+    Replica replica,
+    RaftNode raft,
+    Proposer proposer,
+    PeerMerge merge,
+    PeerLiveness liveness,
+    LogEntryLocator log
+)
 {
     /// <summary>The version that the region must have before the lost peers are removed.</summary>
     private ulong _minVersion;
@@ -25,20 +33,41 @@ internal sealed class PeerMembership(Replica replica, RaftNode raft, Proposer pr
 
     public bool NeedsTicks => raft.IgnoredMembers.Count > 0 || (raft.IsLeader && raft.IsJoint);
 
-    public void Propose(ChangePeersRequest? request, ChangePeerV2Request changes)
+    /// <summary>
+    /// Returns the followers that don't respond or have not caught up. An idle one responds as long as its store does.
+    /// Followers of a hot region always lack the newest entries, so one lags only if it lacks more than the leader
+    /// keeps in memory.
+    /// </summary>
+    public IEnumerable<ulong> FindLagging()
     {
-        var nowhere = changes.Changes.FirstOrDefault(c => c.Peer is null or { Id: 0 } or { StoreId: 0 });
-        var error = nowhere is null
-            ? RegionTransitions.ChangePeers(replica.Region, changes).Error
-            : $"a membership change of region {replica.Region.Id} lacks the peer's id or store: {nowhere}";
-        if (error is { } invalid)
-        {
-            if (request is not null)
-                replica.Reply(request, RegionErrors.Other(invalid));
-            return;
-        }
+        var needed = Math.Min(
+            raft.CommittedIndex,
+            Math.Max(raft.TruncatedIndex, log.IndexKeeping(replica.Config.Raft.MaxCachedLogBytes))
+        );
+        return raft
+            .Followers.Where(f => f.State != ReplicationState.Replicate || f.SilentChecks >= 2 || f.MatchIndex < needed)
+            .Select(f => f.Id);
+    }
 
-        proposer.ProposeConfChange(request, changes);
+    /// <summary>Proposes a change, unless it is invalid or would leave the region without a live majority.</summary>
+    public void Submit(ChangePeersRequest request)
+    {
+        var lagging = FindLagging().ToList();
+        var available = raft
+            .Followers.Select(f => f.Id)
+            .Where(id => !lagging.Contains(id) && !liveness.IsHung(id))
+            .Append(replica.Self.Id);
+        if (RegionTransitions.CheckChange(replica.Region, request.Changes, [.. available]) is { } error)
+            replica.Reply(request, RegionErrors.Other(error));
+        else
+            proposer.ProposeConfChange(request, request.Changes);
+    }
+
+    /// <summary>Proposes a step that needs no live majority: the end of a joint configuration, or a recovery.</summary>
+    private void Propose(ChangePeerV2Request changes)
+    {
+        if (RegionTransitions.ChangePeers(replica.Region, changes).Error is null)
+            proposer.ProposeConfChange(null, changes);
     }
 
     /// <summary>
@@ -50,7 +79,7 @@ internal sealed class PeerMembership(Replica replica, RaftNode raft, Proposer pr
         if (!raft.IsJoint)
             return;
         var incoming = replica.Region.Peers.Where(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter);
-        Propose(null, new ChangePeerV2Request { KeepsOutgoing = incoming.All(p => _lostStores.Contains(p.StoreId)) });
+        Propose(new ChangePeerV2Request { KeepsOutgoing = incoming.All(p => _lostStores.Contains(p.StoreId)) });
     }
 
     /// <summary>
@@ -111,6 +140,6 @@ internal sealed class PeerMembership(Replica replica, RaftNode raft, Proposer pr
     private void Propose(ConfChangeType type, MetaPeer peer)
     {
         var change = new ChangePeerRequest { ChangeType = type, Peer = peer };
-        Propose(null, new ChangePeerV2Request { Changes = { change } });
+        Propose(new ChangePeerV2Request { Changes = { change } });
     }
 }
