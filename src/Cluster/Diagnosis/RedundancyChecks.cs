@@ -57,8 +57,12 @@ internal static class RedundancyChecks
             );
         }
 
-        if (!outage.HasNodes && TooSmall(report, layout) is { } small)
+        if (!outage.HasNodes && (CheckPdSize(report, layout) ?? TooSmall(report, layout)) is { } small)
             yield return small;
+        if (!outage.HasNodes && CheckPdSites(report, layout) is { } crowded)
+            yield return crowded;
+        if (incomplete == 0 && CheckRuleCounts(replication.Replicas, layout) is { } thin)
+            yield return thin;
 
         // PD has a warning for each region with different or damaged replicas. The check of the regions counts them.
         var hasSuspects = problems.Any(p => p.Problem is RegionProblem.InconsistentPeer or RegionProblem.DamagedPeer);
@@ -70,6 +74,57 @@ internal static class RedundancyChecks
             .ToList();
         if (others.Count > 0)
             yield return Warning(CheckNames.Pd, $"PD has {Count((ulong)others.Count, "warning")}", "").Quoting(others);
+    }
+
+    /// <summary>Returns a warning if PD survives fewer failures than the regions, although there are enough nodes.</summary>
+    private static Finding? CheckPdSize(ClusterReport report, ClusterLayout layout)
+    {
+        var needed = MetaMemberCounts.NeededFor(report.Replication.Replicas);
+        var storesByRemoval = report.Stores.ToLookup(s => s.Condition == StoreCondition.Removing, s => s.Store.Address);
+        var nodes = layout.PdNodes.Except(storesByRemoval[true]).Union(storesByRemoval[false]).Count();
+        if (layout.PdNodes.Count == 0 || layout.PdNodes.Count >= needed || nodes < needed)
+            return null;
+        return Warning(
+                CheckNames.Redundancy,
+                $"PD has only {Count((ulong)layout.PdNodes.Count, "node")}, so it survives fewer failures than "
+                    + $"the regions with their {report.Replication.Replicas} replicas",
+                $"give PD {needed} nodes (docs/operating/nodes.md#pd-nodes)"
+            )
+            .Quoting(report.Replication.MembersProgress);
+    }
+
+    /// <summary>Returns a warning if the regions survive the loss of any site, but PD does not.</summary>
+    private static Finding? CheckPdSites(ClusterReport report, ClusterLayout layout)
+    {
+        var regionsSurvive = (layout.VoterSets ?? []).All(set =>
+            NeededSite(report.Nodes.Where(n => set.StoreIds.Contains(n.StoreId))) is null
+        );
+        var site = NeededSite(report.Nodes.Where(n => layout.PdNodes.Contains(n.Address)));
+        if (!regionsSurvive || site is null)
+            return null;
+        return Warning(
+            CheckNames.Redundancy,
+            $"the loss of site {site} would stop PD, although the regions survive the loss of any site",
+            "move a member to another site: tkv ctl member replace (docs/operating/nodes.md#pd-nodes)"
+        );
+
+        static string? NeededSite(IEnumerable<NodeReport> voters) =>
+            voters.GroupBy(n => n.Site).FirstOrDefault(site => 2 * site.Count() >= voters.Count())?.Key;
+    }
+
+    /// <summary>Returns a warning if placement rules let some regions survive fewer failures than the others.</summary>
+    private static Finding? CheckRuleCounts(uint replicas, ClusterLayout layout)
+    {
+        var regions = (layout.VoterSets ?? [])
+            .Where(set => (set.StoreIds.Count - 1) / 2 < ((long)replicas - 1) / 2)
+            .Sum(set => (long)set.Regions);
+        if (regions == 0)
+            return null;
+        return Warning(
+            CheckNames.Redundancy,
+            $"{RegionsHave((ulong)regions)} fewer than {replicas} voters, and cannot survive as many failures as others",
+            "unless you can afford to lose those keys, raise the count of their rule: tkv ctl placement show"
+        );
     }
 
     /// <summary>Returns a finding if the cluster was set up so that it can't lose a node.</summary>

@@ -293,14 +293,44 @@ public class ClusterDiagnosisTests
         );
     }
 
-    [Fact]
-    public void Single_PD_node_is_a_note_although_PD_warns_of_it()
+    [Theory]
+    [InlineData(1, 2, Severity.Note)]
+    [InlineData(1, 4, Severity.Warning)]
+    [InlineData(2, 3, Severity.Warning)]
+    internal void PD_with_too_few_nodes_is_a_warning_if_the_cluster_has_enough(
+        int pdNodes,
+        int stores,
+        Severity severity
+    )
     {
-        _layout = _layout with { PdNodes = ["n1"] };
+        _layout = _layout with { PdNodes = [.. _layout.PdNodes.Take(pdNodes)] };
         _report.Replication.Warnings.Add(
             "PD's state is stored on a single node, n1: if that node is lost, the cluster is lost"
         );
-        Assert.StartsWith("PD has only 1 node", Single(Severity.Note, "redundancy").Problem, StringComparison.Ordinal);
+        while (_report.Stores.Count > stores)
+            _report.Stores.RemoveAt(stores);
+        Assert.StartsWith(
+            $"PD has only {pdNodes} node",
+            Single(severity, "redundancy").Problem,
+            StringComparison.Ordinal
+        );
+    }
+
+    [Fact]
+    public void Regions_with_fewer_voters_than_max_replicas_are_a_warning()
+    {
+        _layout = _layout with { VoterSets = [Voters(20, 1, 2, 3), Voters(10, 4)] };
+        Assert.StartsWith("10 regions have fewer than 3 voters", Single(Severity.Warning, "redundancy").Problem);
+    }
+
+    [Fact]
+    public void Site_that_only_PD_depends_on_is_a_warning()
+    {
+        foreach (var (node, site) in _report.Nodes.Zip("aabc"))
+            node.Site = $"{site}";
+        Assert.Empty(Diagnose());
+        _layout = _layout with { VoterSets = [Voters(30, 2, 3, 4)] };
+        Assert.StartsWith("The loss of site a would stop PD", Single(Severity.Warning, "redundancy").Problem);
     }
 
     [Theory]
