@@ -4,6 +4,7 @@ using TiKvActors.Placement.Backups;
 using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Identity;
 using TiKvActors.Placement.Keyspaces;
+using TiKvActors.Placement.Members;
 using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Recovery;
 using TiKvActors.Placement.Regions;
@@ -75,6 +76,7 @@ internal sealed class PdState
     private readonly StoreRemoval _removal;
     private readonly StoreRegistry _registry;
     private readonly ClusterVersionTable _versions;
+    private readonly MemberService _memberChanges;
     private readonly RegionTracker _tracker;
     private readonly AccessTable _access;
     private readonly GcPlanner _gc;
@@ -165,7 +167,22 @@ internal sealed class PdState
         On<ReportHashRequest, ReportHashResponse>(_verifier.Report);
         On<ReplaceReplicasRequest, ReplaceReplicasResponse>(replacement.Replace);
 
-        _removal = new StoreRemoval(_cluster, _members, _stores, Regions, _replicas, rules, views, _controller);
+        _versions = new ClusterVersionTable(_cluster, _stores, metaMembers ?? (() => []), clusterMembers ?? (() => []));
+        On<ReportVersionRequest, ClusterVersionResponse>(_versions.Report, Needs.Serving);
+        On<HoldClusterVersionRequest, ClusterVersionResponse>(_versions.Hold, Needs.ClusterId);
+
+        _memberChanges = new MemberService(views, rules, _versions);
+        _removal = new StoreRemoval(
+            _cluster,
+            _members,
+            _stores,
+            Regions,
+            _replicas,
+            rules,
+            views,
+            _controller,
+            _memberChanges
+        );
         _registry = new StoreRegistry(_cluster, _ids, _stores, _removal, replacement);
         var inspector = new RegionInspector(_stores, Regions, _operators, rules, _health);
         var replicaRepair = new RepairReadinessCheck(_stores, Regions, _replicas, rules, views, inspector);
@@ -176,13 +193,9 @@ internal sealed class PdState
         On<RemoveStoreRequest, RemoveStoreResponse>(_removal.Remove, Needs.ClusterId);
         On<CancelStoreRemovalRequest, CancelStoreRemovalResponse>(_removal.Cancel, Needs.ClusterId);
         On<GetStoreStatusRequest, GetStoreStatusResponse>(
-            new StoreInspector(views, _removal, _replication, replacement, replicaRepair).GetStatus,
+            new StoreInspector(views, _removal, _replication, replacement, replicaRepair, _memberChanges).GetStatus,
             Needs.ClusterId
         );
-
-        _versions = new ClusterVersionTable(_cluster, _stores, metaMembers ?? (() => []), clusterMembers ?? (() => []));
-        On<ReportVersionRequest, ClusterVersionResponse>(_versions.Report, Needs.Serving);
-        On<HoldClusterVersionRequest, ClusterVersionResponse>(_versions.Hold, Needs.ClusterId);
 
         _tracker = new RegionTracker(_incarnations, Regions, views, _ids, _controller, merges);
         var queries = new RegionQueries(Regions);
@@ -490,8 +503,12 @@ internal sealed class PdState
         return events;
     }
 
-    /// <inheritdoc cref="StoreRemoval.FindMemberToRetire"/>
-    public ulong? FindMemberToRetire() => IsServing ? _removal.FindMemberToRetire() : null;
+    /// <inheritdoc cref="MemberChecker"/>
+    public MemberStep CheckMembers(MemberObservation observed, TimeSpan now)
+    {
+        _memberChanges.Observed = observed;
+        return IsServing && _cluster.IsBootstrapped ? _memberChanges.NextStep(now) : MemberStep.None;
+    }
 
     /// <inheritdoc cref="OperatorController.TakePushes"/>
     public IReadOnlyList<OperatorStepBatch> TakePushes() => [.. _controller.TakePushes(), .. _verifier.TakePushes()];

@@ -52,14 +52,17 @@ internal sealed class ServerCluster : IAsyncDisposable
     /// </summary>
     public string? Root { get; init; }
 
+    /// <summary>The nodes that clients and starting nodes contact. Null: the first nodes.</summary>
+    public IReadOnlyList<int>? Contacts { get; set; }
+
     /// <summary>PD's addresses, separated by commas.</summary>
-    public string Endpoints => string.Join(',', Enumerable.Range(0, Members).Select(PdOf));
+    public string Endpoints => string.Join(',', (Contacts ?? Enumerable.Range(0, Members)).Select(PdOf));
 
     /// <summary>The meta group members. A single member needs a second node to ask, if there is one.</summary>
     private string JoinList =>
         _nodes.Length == 1
             ? ""
-            : string.Join(',', Enumerable.Range(0, Math.Max(Members, 2)).Select(node => AddressOf(node)));
+            : string.Join(',', (Contacts ?? Enumerable.Range(0, Math.Max(Members, 2))).Select(node => AddressOf(node)));
 
     public TkvProcess this[int node] =>
         _nodes[node] ?? throw new InvalidOperationException($"node {node} does not run");

@@ -379,19 +379,19 @@ public sealed class StoreRegistryTests
         Remove(5);
         Heartbeat(1);
         Assert.Equal((StoreCondition.Removing, StoreCondition.Removing), (Status(4).Condition, Status(5).Condition));
-        Assert.Contains(
-            "its node is member 7 of the meta group: use tkv ctl cluster remove host:4",
-            Status(4).WaitsFor
-        );
+        Assert.Contains("its node is member 7 of the meta group", Status(4).WaitsFor);
 
         _members.Remove("host:4");
         Assert.Equal("", Status(4).WaitsFor);
         Heartbeat(1);
         Assert.Equal((StoreCondition.Tombstone, StoreCondition.Removing), (Status(4).Condition, Status(5).Condition));
 
-        // A destroyed store cannot run a member any more, so PD does not wait for its node.
+        // The state of a destroyed store, too, is what tells PD to remove its member.
         _now += TimeSpan.FromSeconds(20);
         Assert.Null(Remove(5, destroyed: true).Error);
+        Heartbeat(1);
+        Assert.Equal(StoreCondition.Removing, Status(5).Condition);
+        _members.Remove("host:5");
         Heartbeat(1);
         Assert.Equal(StoreCondition.Tombstone, Status(5).Condition);
     }

@@ -72,6 +72,7 @@ internal sealed class VersionReporter(ClusterMembership membership) : UntypedAct
             Release = ProgramVersion.Current.Release,
             Newest = ProgramVersion.Current.Newest,
             WithNodes = _version.KeepsData,
+            MayRunPd = membership.Join.MayRunPd,
         };
         if (ActorTls.CertificateOf(Context.System) is { } own)
             report.ServerAuth = PeerCertificate.HasServerAuth(own);

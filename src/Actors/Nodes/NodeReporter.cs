@@ -68,7 +68,6 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv)
             StoreId = storeId,
             MemberId = tikv.Node is null ? 0 : MetaClient.Get(system).Identity.Describe()?.MemberId ?? 0,
             Roles = { AkkaCluster.Get(system).SelfRoles.Order(StringComparer.Ordinal) },
-            MayRunPd = tikv.Membership.Join.MayRunPd,
             PdAddress = tikv.Clients.Pd,
             Version = ProgramVersion.Current.Release,
             StartedMillis = _records.StartedMillis,

@@ -13,6 +13,7 @@ using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Network;
 using TiKvActors.Cluster.Meta;
 using TiKvActors.Placement;
+using TiKvActors.Placement.Members;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.SafePoints;
 using TiKvActors.Placement.Tables;
@@ -86,10 +87,10 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private readonly Random _schedulingRandom = new();
     private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private readonly PdMetrics _metrics;
+    private readonly PdMemberUpdater _members;
     private IActorRef? _backupRunner;
     private IActorRef? _etcd;
     private IActorRef? _gcWorker;
-    private PdMemberRemoval? _retirement;
     private bool _isClockBehind;
     private IReadOnlyCollection<string> _warnings = [];
     private bool _isReleasing;
@@ -117,6 +118,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         );
         _timestamps = new TimestampOracle<TimestampCaller>(settings.Timestamps);
         _metrics = new PdMetrics(settings.Config.Address, _state);
+        _members = new PdMemberUpdater(Context.System, Self, _log);
         JournalPluginId = "akka.persistence.journal.replicated";
         SnapshotPluginId = "akka.persistence.snapshot-store.replicated";
     }
@@ -276,11 +278,13 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 NoteClock();
                 PersistThen(_state.Schedule(_clock.Now, Time, _schedulingRandom), PushOperatorSteps);
                 NoteOperators();
-                if (_state.FindMemberToRetire() is { } member)
-                    (_retirement ??= new PdMemberRemoval(_group)).Retire(member, _clock.Now);
+                _members.Update(_clock.Now);
                 SendBackupOrders();
                 _sites.Update(_state.PreferredSites, _clock.Now);
                 _events.NoteStores(_state.StoreConditionsAt(_clock.Now));
+                break;
+            case MemberObservation observed:
+                Sender.Tell(_state.CheckMembers(observed, _clock.Now));
                 break;
             case Continue { Rest: var rest }:
                 Respond(rest(_clock.Now));

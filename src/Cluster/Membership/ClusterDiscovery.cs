@@ -70,7 +70,7 @@ internal static class ClusterDiscovery
         var pdNodes = contacts.Listed.Where(address =>
             address == self || contacts.Responders.Single(c => c.Address == address).State.MayRunPd
         );
-        var limit = settings.Service is null ? JoinSettings.MaxMembers : settings.WantedMembers;
+        var limit = settings.Service is null ? MetaMemberCounts.Max : settings.WantedMembers;
         var others = pdNodes.Where(address => address != self).Take(limit - 1);
         return pdNodes.Intersect(others.Append(self));
     }

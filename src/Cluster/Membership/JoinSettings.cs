@@ -12,11 +12,6 @@ internal sealed record JoinSettings(string Self, IReadOnlyList<string> Addresses
     /// <summary>The name of the join list in messages, for both the command line and applications.</summary>
     public const string Option = "--join (Join)";
 
-    /// <summary>
-    /// The maximum number of nodes that become meta group members without an administrator's request.
-    /// </summary>
-    public const int MaxMembers = 7;
-
     /// <summary>The service that Akka.Discovery resolves to the join list; null without discovery.</summary>
     public string? Service { get; init; }
 

@@ -66,13 +66,29 @@ internal static class MemberTableRules
     public static int FinalSize(MetaMemberTable table) =>
         table.Members.Count(m => !m.Removed && Find(table, m.Replaces) is not { Removed: false });
 
-    public static MemberChangeResult Change(MetaMembersRequest request, MetaMemberTable table, MetaLeaderView view) =>
+    public static MemberChangeResult Change(MetaMembersRequest request, MetaMemberTable table, MetaLeaderView view)
+    {
+        var result = Decide(request, table, view);
+        // Each changed entry is a copy, and records who has decided the change.
+        foreach (var changed in result.Table.Members.Where(m => !m.Equals(Find(table, m.Id))))
+            changed.IsAutomatic = request.IsAutomatic;
+        return result;
+    }
+
+    private static MemberChangeResult Decide(MetaMembersRequest request, MetaMemberTable table, MetaLeaderView view) =>
         request switch
         {
             { List: not null } => Unchanged(table),
             { Add: { } add } => Add(add.Id, add.Address, table),
             { Join: { } join } => Join(join, table, view),
             { Remove: { } remove } => Remove(remove.Id, table, view),
+            { Retire: { } retire } => Retire(retire.Id, table),
+            { Replace: { } replace }
+                when Find(table, replace.OldId)?.Address == replace.Address && view.Alive.Contains(replace.OldId) =>
+                Refused(
+                    $"member {replace.OldId} still runs at {replace.Address}: stop it first, or choose another node",
+                    table
+                ),
             { Replace: { } replace } => Replace(replace.OldId, replace.NewId, replace.Address, table, view),
             _ => Refused(
                 "this member does not support the request: it may run an older version than the sender",
@@ -83,7 +99,7 @@ internal static class MemberTableRules
     private static MemberChangeResult Add(ulong id, string address, MetaMemberTable table)
     {
         if (Find(table, id) is { Removed: false } known && known.Address == address)
-            return Unchanged(table);
+            return known.IsRetiring ? With(table, new Entry(known) { IsRetiring = false }) : Unchanged(table);
         return ValidateNewMember(id, address, 0, table) is { } reason
             ? Refused(reason, table)
             : With(table, new Entry { Id = id, Address = address });
@@ -146,6 +162,14 @@ internal static class MemberTableRules
 
         return With(table, new Entry(member) { Removed = true, IsLeaving = true });
     }
+
+    private static MemberChangeResult Retire(ulong id, MetaMemberTable table) =>
+        Find(table, id) switch
+        {
+            null => NotFound(id, table),
+            { Removed: false, IsRetiring: false } member => With(table, new Entry(member) { IsRetiring = true }),
+            _ => Unchanged(table),
+        };
 
     private static MemberChangeResult Replace(
         ulong oldId,
@@ -296,6 +320,7 @@ internal static class MemberTableRules
         var next = table.Clone();
         Find(next, oldId)!.Removed = true;
         Find(next, oldId)!.IsLeaving = oldIsVoter;
+        Find(next, oldId)!.IsAutomatic = Find(next, newId)!.IsAutomatic;
         Find(next, newId)!.Replaces = 0;
         return next;
     }
@@ -313,6 +338,7 @@ internal static class MemberTableRules
                 table.Members.Select(m => new Entry(m)
                 {
                     Removed = true,
+                    IsAutomatic = m.IsAutomatic || !m.Removed,
                     IsLeaving = false,
                     Replaces = 0,
                 }),
@@ -325,6 +351,7 @@ internal static class MemberTableRules
                 Address = survivor.Address,
                 Removed = false,
                 IsLeaving = false,
+                IsRetiring = false,
                 Replaces = 0,
             }
         ).Table;

@@ -189,6 +189,8 @@ internal static class MetaConfChangePlanner
             Removed = m.Removed,
             Replaces = m.Replaces,
             Known = MemberTableRules.IsKnown(m),
+            IsAutomatic = m.IsAutomatic,
+            IsRetiring = m.IsRetiring,
         });
 
     private static Answered.Role RoleOf(Entry member, MetaLeaderView view) =>

@@ -15,7 +15,7 @@ internal static class PdMemberCandidacy
         if (HasMember(node))
             return null;
         // A node without a store has no other purpose than to be a member.
-        var wanted = settings.HasStore ? settings.WantedMembers : JoinSettings.MaxMembers;
+        var wanted = settings.HasStore ? settings.WantedMembers : MetaMemberCounts.Max;
         if (table.Members.LastOrDefault(m => !m.Removed && m.Address == settings.Self) is not { } assigned)
         {
             var hasVacancy = MemberTableRules.FinalSize(table) < wanted;

@@ -347,6 +347,9 @@ internal sealed class ClusterView(
 
     public RuleFit VoterFit(Region region) => new(RulesOf(region).Voters, stores, config);
 
+    /// <summary>The fit of the voters of those keys that have no rules of their own.</summary>
+    public RuleFit GeneralVoterFit => new(placement.General.Voters, stores, config);
+
     public RuleFit LearnerFit(Region region) => new(RulesOf(region).Learners, stores, config);
 
     /// <summary>

@@ -1,3 +1,4 @@
+using TiKvActors.Placement.Members;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Scheduling;
 using TiKvActors.Placement.Verification;
@@ -14,7 +15,8 @@ internal sealed class StoreInspector(
     StoreRemoval removal,
     ReplicationMonitor replication,
     ReplicaReplacement replacement,
-    RepairReadinessCheck replicaRepair
+    RepairReadinessCheck replicaRepair,
+    MemberService members
 )
 {
     public void GetStatus(GetStoreStatusRequest request, PdCall<GetStoreStatusResponse> call)
@@ -22,6 +24,9 @@ internal sealed class StoreInspector(
         var now = call.Now;
         call.Response.Replication = replication.StatusAt(now);
         call.Response.Replication.Warnings.AddRange(replacement.Warnings(now));
+        var memberStep = members.NextStep(now);
+        call.Response.Replication.MembersProgress = memberStep.Progress;
+        call.Response.Replication.AreMembersStuck = memberStep.IsStuck;
         var view = views.Exact(now);
         if (request.StartingNode.Length > 0)
             call.Response.ReplicaRepair = replicaRepair.Run(request.StartingNode, call);

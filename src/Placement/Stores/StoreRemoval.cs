@@ -1,5 +1,6 @@
 using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Identity;
+using TiKvActors.Placement.Members;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Rules;
 using TiKvActors.Placement.Scheduling;
@@ -22,7 +23,8 @@ internal sealed class StoreRemoval(
     MaxReplicasSetting replicas,
     PlacementRuleService rules,
     ClusterViewFactory views,
-    OperatorController controller
+    OperatorController controller,
+    MemberService memberChanges
 )
 {
     /// <summary>The number of regions that are examined to explain why a removal has to wait.</summary>
@@ -59,18 +61,6 @@ internal sealed class StoreRemoval(
         Begin(store, isDestroyed: true, call);
         return null;
     }
-
-    /// <summary>
-    /// Returns a meta group member whose store is removed and empty; null if none. The group keeps as many members as
-    /// regions have replicas.
-    /// </summary>
-    public ulong? FindMemberToRetire() =>
-        members.Count <= replicas.Current
-            ? null
-            : stores
-                .All.Where(s => s.State == StoreState.Offline && regions.PeersOn(s.Id) == 0)
-                .Select(MetaMemberOn)
-                .FirstOrDefault(id => id is not null);
 
     private static void Begin(Store store, bool isDestroyed, PdCall call)
     {
@@ -151,7 +141,7 @@ internal sealed class StoreRemoval(
         if (AreRegionsMissing)
             return "some regions have not reported since they were split, and may have a peer on this store";
         return MetaMemberOn(store) is { } member
-            ? $"its node is member {member} of the meta group: use tkv ctl cluster remove {store.Address}"
+            ? $"its node is member {member} of the meta group: {memberChanges.NextStep(now).Progress}"
             : "";
     }
 
@@ -225,7 +215,8 @@ internal sealed class StoreRemoval(
     /// <summary>
     /// Returns the id of the meta group's member on the store's node; null if none. Such a store must not become a
     /// tombstone: its node would stop, and the member's directory would be deleted with the store's. After a few such
-    /// losses PD would never have a majority again. A store that is already destroyed has nothing left to lose.
+    /// losses PD would never have a majority again. The store's state also tells PD that the member has to leave.
     /// </summary>
-    private ulong? MetaMemberOn(Store store) => store.PhysicallyDestroyed ? null : members.IdAt(store.Address);
+    private ulong? MetaMemberOn(Store store) =>
+        stores.At(store.Address)?.Id == store.Id ? members.IdAt(store.Address) : null;
 }

@@ -64,6 +64,10 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
 
     public Store? Find(ulong id) => _stores.GetValueOrDefault(id);
 
+    /// <summary>Returns a node's store; null if it has only tombstones. A destroyed store yields to its successor.</summary>
+    public Store? At(string address) =>
+        All.Where(s => s.Address == address && s.State != StoreState.Tombstone).MinBy(s => s.PhysicallyDestroyed);
+
     public StoreStats? StatsOf(ulong id) => _stats.GetValueOrDefault(id);
 
     public void Put(Store store) => _stores[store.Id] = store;

@@ -57,6 +57,13 @@ internal sealed class ClusterVersionTable(
     public IEnumerable<(string Address, ReportVersionRequest? Report)> LastReports() =>
         ListNodes(clusterMembers()).Select(node => (node.Address, _reports.GetValueOrDefault(node.Address)));
 
+    /// <summary>Returns the node's last report; null if it has sent none to this PD.</summary>
+    public ReportVersionRequest? ReportOf(string address) => _reports.GetValueOrDefault(address);
+
+    /// <summary>Returns the node's roles in the Akka cluster; none if it is not a member.</summary>
+    public IEnumerable<string> RolesOf(string address) =>
+        clusterMembers().Where(member => member.Address == address).SelectMany(member => member.Roles);
+
     /// <summary>Returns a running member whose first report is still to come; null if none.</summary>
     public ClusterMember? FindUnreported() =>
         clusterMembers()

@@ -151,7 +151,7 @@ internal static class StoreActions
         {
             yield return Format.Sentence(
                 $"its node is member {member.Id} of the meta group, in which PD persists. "
-                    + $"The removal won't finish until you use tkv ctl cluster remove {node}"
+                    + "If PD needs that member, the removal waits until another node can take over"
             );
         }
     }

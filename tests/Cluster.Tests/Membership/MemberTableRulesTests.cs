@@ -34,6 +34,29 @@ public sealed class MemberTableRulesTests
     }
 
     [Fact]
+    public void Entries_record_whether_PD_or_an_administrator_has_changed_them()
+    {
+        Accepted(new(MemberActions.Replace(3, 4, "host-4:1")) { IsAutomatic = true });
+        Assert.Equal([4ul], _table.Members.Where(m => m.IsAutomatic).Select(m => m.Id));
+        _table = MemberTableRules.Replaced(_table, 3, 4, oldIsVoter: false);
+        Accepted(MemberActions.Remove(4));
+        Assert.Equal([3ul], _table.Members.Where(m => m.IsAutomatic).Select(m => m.Id));
+    }
+
+    [Fact]
+    public void Retiring_member_stays_until_PD_removes_it_and_can_be_kept()
+    {
+        Accepted(new MetaMembersRequest { Retire = new() { Id = 3 } });
+        Assert.True(MemberTableRules.Find(_table, 3) is { IsRetiring: true, Removed: false });
+        Accepted(MemberActions.Add(3, "host-3:1"));
+        Assert.Equal(_three, _table);
+    }
+
+    [Fact]
+    public void Running_member_cannot_be_replaced_on_its_own_node() =>
+        Assert.Contains("still runs at host-3:1", Refused(MemberActions.Replace(3, 4, "host-3:1")));
+
+    [Fact]
     public void Repeated_addition_changes_nothing()
     {
         Accepted(MemberActions.Add(4, "host-4:1"));

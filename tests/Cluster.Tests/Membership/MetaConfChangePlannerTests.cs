@@ -99,7 +99,7 @@ public sealed class MetaConfChangePlannerTests
     public void Replacement_swaps_both_voters_in_one_joint_change_after_the_new_one_has_caught_up()
     {
         var group = new Group(3);
-        group.Ask(MemberActions.Replace(3, 4, "host-3:1"));
+        group.Ask(MemberActions.Replace(3, 4, "host-4:1"));
         group.Come(4);
         Assert.Equal("AddLearnerNode 4", group.Step());
         group.CatchUp(4);

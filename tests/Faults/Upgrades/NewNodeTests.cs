@@ -3,7 +3,6 @@ using System.Net.Sockets;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
 using Xunit.Abstractions;
-using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 
 namespace TiKvActors.Faults.Upgrades;
 
@@ -71,13 +70,12 @@ public sealed class NewNodeTests(ITestOutputHelper print)
         await cluster.StartAsync(0, 1, 2);
         await cluster.StartAsync(3, 4);
         await cluster.RunAsync("ctl", "config", "set", "max-replicas", "5", "--wait", "--timeout", "120");
-        await using var tikv = await cluster.ConnectAsync();
-        Assert.Equal([0, 1, 2, 3, 4], await PdNodesAsync(tikv, cluster));
+        Assert.Equal([0, 1, 2, 3, 4], await NodeRemovalTests.PdNodesAsync(cluster));
 
         await Task.WhenAll(cluster[0].KillAsync(), cluster[1].KillAsync());
         await cluster.RunAsync("txn", "put", "key", "value", "--timeout", "120");
         await cluster.RunAsync("ctl", "config", "set", "max-replicas", "3");
-        Assert.Equal([0, 1, 2, 3, 4], await PdNodesAsync(tikv, cluster));
+        Assert.Equal([0, 1, 2, 3, 4], await NodeRemovalTests.PdNodesAsync(cluster));
     }
 
     [Fact]
@@ -89,7 +87,7 @@ public sealed class NewNodeTests(ITestOutputHelper print)
         await using var tikv = await cluster.ConnectAsync();
         var refusal = await RemoveAsync(0);
         Assert.Equal(1, refusal.ExitCode);
-        Assert.Contains("was not removed: PD needs 3 members", refusal.Error);
+        Assert.Contains("3 replicas need as many stores", refusal.Error);
         Assert.Equal(3, (await RemoveAsync(3)).ExitCode);
 
         await cluster.StartAsync(3);
@@ -97,7 +95,7 @@ public sealed class NewNodeTests(ITestOutputHelper print)
         Assert.True(removal.ExitCode == 0, removal.Error);
         Assert.Contains($"({cluster.AddressOf(0)}) is being removed", removal.Error);
         Assert.Equal(0, await cluster[0].ExitAsync());
-        Assert.Equal([1, 2, 3], await PdNodesAsync(tikv, cluster));
+        Assert.Equal([1, 2, 3], await NodeRemovalTests.PdNodesAsync(cluster));
         Assert.Contains("tombstone", await cluster.RunAsync("ctl", "store", "show", cluster.AddressOf(0)));
         Assert.Equal(0, (await RemoveAsync(0)).ExitCode);
 
@@ -107,7 +105,7 @@ public sealed class NewNodeTests(ITestOutputHelper print)
             "PD notices the dead node"
         );
         await cluster.RunAsync("ctl", "cluster", "remove", cluster.AddressOf(1), "--force", "--timeout", "120");
-        Assert.Equal([2, 3], await PdNodesAsync(tikv, cluster));
+        Assert.Equal([2, 3], await NodeRemovalTests.PdNodesAsync(cluster));
         Assert.Equal("value", await cluster.RunAsync("txn", "get", "key"));
 
         Task<(int ExitCode, string Output, string Error)> RemoveAsync(int node) =>
@@ -116,10 +114,4 @@ public sealed class NewNodeTests(ITestOutputHelper print)
 
     private static async Task<StoreStatus> StoreAsync(TikvClient tikv, ServerCluster cluster, int node) =>
         (await tikv.Admin.Stores.ListStatusAsync()).Single(status => status.Store.Address == cluster.AddressOf(node));
-
-    private static async Task<IEnumerable<int>> PdNodesAsync(TikvClient tikv, ServerCluster cluster) =>
-        (await tikv.Admin.Members.ListAsync())
-            .Where(m => m.Role == Role.Voter)
-            .Select(m => cluster.NodeAt(m.Address))
-            .Order();
 }

@@ -52,6 +52,16 @@ internal sealed class MemberApi(ClusterConnection cluster)
             cancellationToken
         );
 
+    /// <summary>Asks PD to remove a member, and to replace it first if it needs one.</summary>
+    /// <exception cref="NoSuchMemberException">The group has never had a member with this id.</exception>
+    public Task<IReadOnlyList<Member>> RetireAsync(ulong id, CancellationToken cancellationToken = default) =>
+        AskMembersAsync(
+            $"removal of member {id}",
+            RetrySafety.IdempotentWrite,
+            new MetaMembersRequest { Retire = new() { Id = id } },
+            cancellationToken
+        );
+
     /// <summary>Replaces a meta group member by a new one, as soon as the new member has received all data.</summary>
     /// <param name="address">
     /// The address of the node that is configured as the new member: HOST:PORT of its actor protocol.

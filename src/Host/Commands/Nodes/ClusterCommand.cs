@@ -143,7 +143,7 @@ internal static class ClusterCommand
         var command = new Command(
             "remove",
             "Remove a node permanently, dead or alive, with its store and its PD membership\n\n"
-                + "Its data moves to other stores. If PD needs its member, another node takes that over.\n"
+                + "Its data moves to other stores. If PD needs its member, PD keeps it until another node has taken over.\n"
                 + "The command can be interrupted and repeated. The exit status is 3 if there is no such node.\n\n"
                 + "Example: tkv ctl cluster remove 10.0.0.3:2551"
         )
@@ -165,14 +165,18 @@ internal static class ClusterCommand
             var store = stores
                 .Where(s => s.Store.Address == address && s.Condition != StoreCondition.Tombstone)
                 .MinBy(s => s.Store.PhysicallyDestroyed);
-            var group = new PdMemberChanges(admin, output, common.Timeout(parsed), cancellation);
-            var removeMember = await group.PlanRemovalAsync(address);
+            var member = members.LastOrDefault(m => m.Address == address && !m.Removed);
             if (store is not null)
                 await StoreCommand.RemoveAsync(admin, store, parsed.GetValue(force), output, cancellation);
-            if (removeMember is not null)
-                await removeMember();
-            if (store is null)
+            else if (member is not null)
+                await admin.Members.RetireAsync(member.Id, cancellation);
+            var group = new PdMemberChanges(admin, output, common.Timeout(parsed), cancellation);
+            if (!await group.AwaitRemovalAsync(address))
+                output.Message($"{address} stays a PD node until then");
+            else if (store is null)
                 output.Message($"{address} is removed; stop its process if it still runs");
+            else if (member is not null)
+                output.Message($"{address} is no longer a PD node");
         });
     }
 

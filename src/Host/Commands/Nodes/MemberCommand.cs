@@ -73,7 +73,8 @@ internal static class MemberCommand
             "remove",
             "Remove a member\n\n"
                 + "The exit status is 3 if it does not exist.\n\n"
-                + "Its id cannot be used again. Its node keeps running as a store.\n\n"
+                + "Its id cannot be used again. Its node keeps running as a store.\n"
+                + "If PD needs a member in its place, it chooses another node.\n\n"
                 + "Example: tkv ctl member remove 3"
         )
         {
@@ -174,7 +175,7 @@ internal static class MemberCommand
             json.WriteBoolean("leader", member.Leads);
             json.WriteBoolean("responds", member.Responds);
             json.WriteNumber("behind", member.Behind);
-            json.WriteBoolean("leaving", member.Removed);
+            json.WriteBoolean("leaving", member.Removed || member.IsRetiring);
             json.WriteBoolean("known", member.Known);
             if (member.Replaces != 0)
                 json.WriteNumber("replaces", member.Replaces);
@@ -191,5 +192,5 @@ internal static class MemberCommand
             }
         )
         + (member.Leads ? ", leader" : "")
-        + (member is { Removed: true, Role: not Role.Removed } ? ", leaving" : "");
+        + ((member.Removed || member.IsRetiring) && member.Role != Role.Removed ? ", leaving" : "");
 }

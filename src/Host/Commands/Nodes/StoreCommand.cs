@@ -81,7 +81,7 @@ internal static class StoreCommand
             "Move all data off a store, dead or alive, and remove it from the cluster\n\n"
                 + "The exit status is 3 if it does not exist.\n\n"
                 + "'show' reports the progress. The store's data directory cannot be used again.\n"
-                + "To remove a PD node, use 'tkv ctl cluster remove'.\n\n"
+                + "If its node is a PD node, PD replaces or removes that member, too.\n\n"
                 + "Example: tkv ctl store remove 4"
         )
         {

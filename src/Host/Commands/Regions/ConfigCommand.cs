@@ -9,7 +9,7 @@ namespace TiKvActors.Host.Commands.Regions;
 /// <summary>The commands <c>tkv ctl config …</c>, which show and change PD's settings while the cluster runs.</summary>
 internal static class ConfigCommand
 {
-    private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(500);
 
     public static Command Create(CommonOptions common)
     {
@@ -21,11 +21,14 @@ internal static class ConfigCommand
                 + "without it, the value of the configuration file applies again",
             Arity = ArgumentArity.ZeroOrOne,
         };
-        var wait = new Option<bool>("--wait") { Description = "Then wait until every region has all its replicas" };
+        var wait = new Option<bool>("--wait")
+        {
+            Description = "Then wait until every region has its number of replicas, and PD its members",
+        };
         var set = new Command(
             "set",
             "Change a setting immediately; PD remembers it\n\n"
-                + "max-replicas also adds PD members, up to 7, so that PD survives as many failures as the regions.\n\n"
+                + "With a higher max-replicas, PD also adds PD members, up to 7, to survive as many failures as the regions.\n\n"
                 + "Example: tkv ctl config set region-schedule-limit 8\n"
                 + "Example: tkv ctl config set max-replicas 5 --wait"
         )
@@ -41,10 +44,10 @@ internal static class ConfigCommand
                 parsed.GetValue(value) ?? "",
                 cancellationToken: cancellation
             );
-            if (parsed.GetRequiredValue(name) == "max-replicas")
-                await new PdMemberChanges(admin, output, common.Timeout(parsed), cancellation).GrowAsync();
-            if (parsed.GetValue(wait))
-                await WaitForReplicasAsync(admin, output, common.Timeout(parsed), cancellation);
+            if (!parsed.GetValue(wait))
+                return;
+            await WaitForReplicasAsync(admin, output, common.Timeout(parsed), cancellation);
+            await new PdMemberChanges(admin, output, common.Timeout(parsed), cancellation).AwaitPdAsync();
         });
         var show = new Command(
             "show",
@@ -84,12 +87,17 @@ internal static class ConfigCommand
         CancellationToken cancellation
     )
     {
+        var settings = await admin.Scheduling.GetSettingsAsync(0, cancellation);
+        var removesExtra = settings.Any(s => s is { Name: "remove-extra-replica", Value: "on" });
         var told = "";
         var progress = new StallDetector(timeout, TimeProvider.System);
         while (true)
         {
             var now = await admin.Stores.GetReplicationAsync(cancellation);
-            var text = Describe(now);
+            var check = await admin.Regions.CheckAsync(cancellation);
+            var lacking = Count(check, RegionProblem.MissingPeer);
+            var oversized = removesExtra ? Count(check, RegionProblem.ExtraPeer) : 0;
+            var text = Describe(now, lacking + oversized);
             if (text != told)
             {
                 told = text;
@@ -97,9 +105,9 @@ internal static class ConfigCommand
                 output.Flush();
             }
 
-            if (now.Incomplete == 0)
+            if (lacking + oversized == 0)
                 return;
-            if (progress.HasStalled(now.Incomplete))
+            if (progress.HasStalled(lacking, oversized))
             {
                 throw new CommandException(
                     ExitCode.Failed,
@@ -111,7 +119,10 @@ internal static class ConfigCommand
         }
     }
 
-    private static string Describe(Replication now) =>
-        $"{now.Regions - now.Incomplete} of {now.Regions} regions have "
+    private static long Count(CheckRegionsResponse check, RegionProblem problem) =>
+        (long)(check.Problems.FirstOrDefault(p => p.Problem == problem)?.Regions ?? 0);
+
+    private static string Describe(Replication now, long unfinished) =>
+        $"{Math.Max(0, now.Regions - unfinished)} of {now.Regions} regions have "
         + $"{now.Replicas} replicas{(now.WaitsFor.Length > 0 ? $"; {now.WaitsFor}" : "")}";
 }
