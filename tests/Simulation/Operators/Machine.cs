@@ -39,6 +39,9 @@ internal sealed class Machine(Fleet fleet, JoinSettings settings)
     /// <summary>Machines reach each other if they are on the same side.</summary>
     public int Side { get; set; }
 
+    /// <summary>The label <c>zone</c> of its store; empty if it has none.</summary>
+    public string Site { get; init; } = "";
+
     /// <summary>Whether the operator has told the node to bootstrap its own cluster.</summary>
     public bool IsStray { get; set; }
 
@@ -66,6 +69,8 @@ internal sealed class Machine(Fleet fleet, JoinSettings settings)
 /// <summary>All machines, and all clusters that they have bootstrapped.</summary>
 internal sealed class Fleet(World world)
 {
+    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(5);
+
     public World World => world;
 
     public List<Machine> Machines { get; } = [];
@@ -75,8 +80,32 @@ internal sealed class Fleet(World world)
     /// <summary>The first cluster that has served; null until one does.</summary>
     public SimCluster? Production { get; set; }
 
+    /// <summary>Called with each change of members that PD decides, before the meta group gets it.</summary>
+    public Action<MetaMembersRequest> OnPdChange { get; set; } = _ => { };
+
     public IEnumerable<NodeProcess> Processes => Machines.Select(m => m.Process).OfType<NodeProcess>();
 
     public NodeProcess? Reach(NodeProcess from, string address) =>
         Processes.FirstOrDefault(process => process.Address == address && process.Reaches(from));
+
+    public void Pause(double maxSeconds)
+    {
+        var isOver = false;
+        world.After(world.Between(TimeSpan.Zero, TimeSpan.FromSeconds(maxSeconds)), () => isOver = true);
+        while (!isOver)
+            world.Step();
+    }
+
+    public void WaitUntil(string what, Func<bool> condition)
+    {
+        var deadline = world.Now + _patience;
+        while (!condition())
+        {
+            World.Check(world.Now < deadline, () => $"waited in vain until {what}: {this}");
+            Pause(maxSeconds: 1);
+        }
+    }
+
+    public override string ToString() =>
+        string.Join("; ", [.. Machines, .. Production?.Groups ?? [], Production?.MemberStep.Progress]);
 }

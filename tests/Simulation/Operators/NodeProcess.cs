@@ -17,6 +17,8 @@ internal sealed class NodeProcess
 
     private static readonly FormationSettings _timing = new();
 
+    private static readonly TimeSpan _roleChangeWait = TimeSpan.FromSeconds(30);
+
     private readonly Fleet _fleet;
     private readonly Machine _machine;
     private readonly JoinSettings _settings;
@@ -27,6 +29,11 @@ internal sealed class NodeProcess
     private bool _isRegistered;
     private bool _isRestored;
     private string _refusal = "";
+    private bool _lacksPdRole;
+
+    /// <summary>When the node restarts for the role pd at the latest; null unless it waits to do so.</summary>
+    private TimeSpan? _restartDeadline;
+    private TimeSpan _restartsUntil;
 
     public NodeProcess(Fleet fleet, Machine machine)
     {
@@ -61,14 +68,31 @@ internal sealed class NodeProcess
 
     public IReadOnlyList<string> Warnings => _join.Warnings;
 
+    public string Site => _machine.Site;
+
+    /// <summary>How PD sees the node in the Akka cluster.</summary>
+    public ClusterMember AkkaMember =>
+        new()
+        {
+            Address = Address,
+            Uid = (long)_incarnation,
+            Status = "Up",
+            Roles = { Sites.PdRole(Site) },
+        };
+
     private World World => _fleet.World;
 
-    public bool Reaches(NodeProcess other) => _machine.Side == other._machine.Side;
+    private bool IsRestarting => World.Now < _restartsUntil;
+
+    public bool Reaches(NodeProcess other) =>
+        _machine.Side == other._machine.Side && !IsRestarting && !other.IsRestarting;
 
     /// <summary>Answers <c>/ready</c>.</summary>
     public bool IsReady()
     {
-        if (Cluster is not { Data: { } data } cluster || !cluster.Responds(this) || !_isRegistered || !_join.IsSettled)
+        if (Cluster is not { Data: { } data } cluster || !cluster.Responds(this) || !_join.IsSettled)
+            return false;
+        if (_settings.HasStore && !_isRegistered)
             return false;
         if (
             PdMemberCandidacy.HasMember(Describe())
@@ -124,6 +148,10 @@ internal sealed class NodeProcess
     private void Tick()
     {
         Later(Tick);
+        if (_restartDeadline is { } deadline && (World.Now >= deadline || Promises.CheckRestart(Cluster, this) == ""))
+            RestartAsPdNode();
+        if (IsRestarting)
+            return;
         _join.Tick(Describe(), World.Now);
         _join.Actions.ForEach(Perform);
         _join.Actions.Clear();
@@ -132,14 +160,26 @@ internal sealed class NodeProcess
 
         var cluster = _fleet.Clusters.Find(c => c.Id == _groupId && c.Responds(this));
         if (cluster is null && Cluster is not null)
-        {
-            _join = new ClusterJoin(_settings, _timing, hasServed: true);
-            _isRegistered = false;
-        }
-
+            Leave();
         Cluster = _join.IsConfirmed ? cluster : null;
         if (Cluster is not null)
             Serve(Cluster);
+    }
+
+    private void RestartAsPdNode()
+    {
+        World.Trace($"{Address} restarts with the role pd");
+        _lacksPdRole = false;
+        _restartDeadline = null;
+        _restartsUntil = World.Now + World.Between(TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(4));
+        Leave();
+    }
+
+    private void Leave()
+    {
+        _join = new ClusterJoin(_settings, _timing, hasServed: true);
+        _isRegistered = false;
+        Cluster = null;
     }
 
     private void Perform(JoinAction action)
@@ -171,6 +211,12 @@ internal sealed class NodeProcess
                 Later(() =>
                     join.GroupResponded(Cluster?.Responds(this) == true ? Cluster.AskGroup(ask.Request) : new())
                 );
+                break;
+            case JoinAction.BecomeStore:
+                _lacksPdRole = true;
+                break;
+            case JoinAction.StartMember when _lacksPdRole:
+                _restartDeadline ??= World.Now + _roleChangeWait;
                 break;
             case JoinAction.StartMember start:
                 var token = ByteString.CopyFrom(BitConverter.GetBytes(World.Random.NextInt64()));
@@ -237,6 +283,10 @@ internal sealed class NodeProcess
         }
 
         Volume = Volume with { ClusterId = cluster.Id, MemberList = cluster.MemberList };
+        if (World.Chance(0.2))
+            ReportVersion(cluster);
+        if (!_settings.HasStore)
+            return;
         if (Volume.StoreId == 0)
             Volume = Volume with { StoreId = cluster.AskPd<AllocIDResponse>(new AllocIDRequest { Count = 1 }).Id };
         else if (!_isRegistered)
@@ -245,9 +295,22 @@ internal sealed class NodeProcess
             Work(cluster);
     }
 
+    private void ReportVersion(SimCluster cluster) =>
+        cluster.AskPd<ClusterVersionResponse>(
+            new ReportVersionRequest
+            {
+                Address = Address,
+                Uid = (long)_incarnation,
+                Newest = ClusterVersions.Newest,
+                MayRunPd = _settings.MayRunPd,
+            }
+        );
+
     private void Register(SimCluster cluster)
     {
         var store = new Store { Id = Volume.StoreId, Address = Address };
+        if (Site.Length > 0)
+            store.Labels.Add(new StoreLabel { Key = Sites.Label, Value = Site });
         var response = cluster.AskPd<PutStoreResponse>(
             new PutStoreRequest { Store = store, Incarnation = _incarnation }
         );

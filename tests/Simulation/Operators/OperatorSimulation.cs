@@ -20,7 +20,7 @@ internal sealed class OperatorSimulation(World world)
     private const int Replicas = 3;
     private const int MaxNodes = 5;
 
-    public static readonly IReadOnlyList<string> Profiles = ["operators"];
+    public static readonly IReadOnlyList<string> Profiles = ["operators", ChangeScenario.Profile];
 
     public static readonly IReadOnlyList<string> Probes =
     [
@@ -29,9 +29,8 @@ internal sealed class OperatorSimulation(World world)
         GrowthRefused,
         VolumeAccepted,
         VolumeRefused,
+        .. ChangeScenario.Probes,
     ];
-
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(5);
 
     private readonly Fleet _fleet = new(world);
     private int _addresses;
@@ -44,6 +43,8 @@ internal sealed class OperatorSimulation(World world)
     public static SimResult Run(int seed, string? profile = null, int steps = DefaultSteps, TextWriter? trace = null)
     {
         var world = new World(seed, trace);
+        if ((profile ?? Profiles[seed % Profiles.Count]) == ChangeScenario.Profile)
+            return new ChangeScenario(world).Run(seed, steps);
         var simulation = new OperatorSimulation(world);
         var failure = SimResult.FailureOf(() => simulation.Operate(steps));
         return new SimResult(seed, Profiles[0], world.Steps, simulation._faults, world.Coverage, failure);
@@ -52,7 +53,7 @@ internal sealed class OperatorSimulation(World world)
     private void Operate(int steps)
     {
         Install();
-        CheckPromises();
+        Promises.CheckRepeatedly(_fleet);
         Action<Machine>[] tasks =
         [
             Disturb,
@@ -75,10 +76,10 @@ internal sealed class OperatorSimulation(World world)
             world.Coverage.Count($"operators: {task.Method.Name}");
             _faults++;
             task(machine);
-            WaitUntil("all nodes are ready", () => Machines.TrueForAll(m => m.IsReady));
+            _fleet.WaitUntil("all nodes are ready", () => Machines.TrueForAll(m => m.IsReady));
         }
 
-        WaitUntil("the wanted voters are back", () => Cluster.Groups.All(HasItsVoters));
+        _fleet.WaitUntil("the wanted voters are back", () => Cluster.Groups.All(HasItsVoters));
     }
 
     /// <summary>Starts three nodes, in one of the ways that a newcomer might choose.</summary>
@@ -97,11 +98,11 @@ internal sealed class OperatorSimulation(World world)
         {
             Machines.Add(new Machine(_fleet, configure(address)));
             Machines[^1].Start();
-            Pause(maxSeconds: world.Pick([3, 15]));
+            _fleet.Pause(maxSeconds: world.Pick([3, 15]));
         }
 
         Disturb(world.Pick(Machines));
-        WaitUntil("the new cluster is ready, or refuses to grow", () =>
+        _fleet.WaitUntil("the new cluster is ready, or refuses to grow", () =>
             IsGrowthRefused() || Machines.TrueForAll(m => m.IsReady)
         );
         if (IsGrowthRefused())
@@ -116,7 +117,7 @@ internal sealed class OperatorSimulation(World world)
             first.Start();
         }
 
-        WaitUntil("the new cluster is ready", () => Machines.TrueForAll(m => m.IsReady));
+        _fleet.WaitUntil("the new cluster is ready", () => Machines.TrueForAll(m => m.IsReady));
 
         bool IsGrowthRefused() => _fleet.Processes.Any(p => p.Blocker.Contains("cannot grow"));
     }
@@ -133,7 +134,7 @@ internal sealed class OperatorSimulation(World world)
         killed.ForEach(m => m.Kill());
         foreach (var victim in victims.Except(killed))
             victim.Side = world.Random.Next(1, 3);
-        Pause(maxSeconds: 30);
+        _fleet.Pause(maxSeconds: 30);
         victims.ForEach(m => m.Side = 0);
         killed.ForEach(m => m.Start());
     }
@@ -141,7 +142,7 @@ internal sealed class OperatorSimulation(World world)
     private void Wipe(Machine machine)
     {
         Replace(machine, new Volume());
-        Pause(maxSeconds: world.Pick([0, 30]));
+        _fleet.Pause(maxSeconds: world.Pick([0, 30]));
         if (world.Chance(0.5))
             Disturb(machine);
     }
@@ -150,9 +151,9 @@ internal sealed class OperatorSimulation(World world)
     {
         var real = machine.Volume;
         Replace(machine, new Volume());
-        Pause(maxSeconds: 40);
+        _fleet.Pause(maxSeconds: 40);
         Replace(machine, real);
-        WaitUntil("the real volume serves, or is refused", () => machine.IsReady || machine.Process is null);
+        _fleet.WaitUntil("the real volume serves, or is refused", () => machine.IsReady || machine.Process is null);
         world.Coverage.Count(machine.Process is null ? VolumeRefused : VolumeAccepted);
         if (machine.Process is null)
             Wipe(machine);
@@ -196,18 +197,20 @@ internal sealed class OperatorSimulation(World world)
         machine.IsStray = true;
         Replace(machine, new Volume());
         var others = Machines.FindAll(m => m != machine);
-        WaitUntil("the stray node serves", () => machine.IsReady);
+        _fleet.WaitUntil("the stray node serves", () => machine.IsReady);
         others.ForEach(m => m.Start());
-        WaitUntil("the cluster restarts beside the stray node", () => others.TrueForAll(m => m.IsReady));
+        _fleet.WaitUntil("the cluster restarts beside the stray node", () => others.TrueForAll(m => m.IsReady));
 
         machine.Settings = settings;
         if (settings.MayBootstrap && world.Chance(0.5))
         {
             machine.Side = 1;
             machine.Start();
-            WaitUntil("the stray node serves while it is cut off", () => machine.IsReady);
+            _fleet.WaitUntil("the stray node serves while it is cut off", () => machine.IsReady);
             machine.Side = 0;
-            WaitUntil("the stray node warns", () => machine.Process!.Warnings.Any(w => w.Contains("different data")));
+            _fleet.WaitUntil("the stray node warns", () =>
+                machine.Process!.Warnings.Any(w => w.Contains("different data"))
+            );
         }
 
         machine.IsStray = false;
@@ -228,18 +231,10 @@ internal sealed class OperatorSimulation(World world)
     /// <summary>Takes a node out of service. If it is a PD node, another node takes its place.</summary>
     private void RemoveNode(Machine machine)
     {
-        if (Machines.Find(m => m != machine && m.Process!.MemberId == 0) is not { } spare)
+        if (Machines.Count == Replicas)
             return;
         Cluster.AskPd<RemoveStoreResponse>(new RemoveStoreRequest { StoreId = machine.Volume.StoreId });
-        var replace = new MetaMembersRequest.Types.Replace
-        {
-            OldId = machine.Process!.MemberId,
-            NewId = Cluster.MemberList.Table.Members.Max(m => m.Id) + 1,
-            Address = spare.Address,
-        };
-        if (replace.OldId != 0)
-            Cluster.AskGroup(new MetaMembersRequest { Replace = replace });
-        WaitUntil("the removed node ends", () => machine.Process is null);
+        _fleet.WaitUntil("the removed node ends", () => machine.Process is null);
         // A supervisor starts it once more.
         machine.Start();
         ExpectExit(machine);
@@ -265,13 +260,13 @@ internal sealed class OperatorSimulation(World world)
     private Volume CopyOf(Machine machine)
     {
         var copy = machine.Volume;
-        WaitUntil("the original has further writes", () => machine.Volume.Writes > copy.Writes);
+        _fleet.WaitUntil("the original has further writes", () => machine.Volume.Writes > copy.Writes);
         return copy;
     }
 
     private void ExpectExit(Machine machine)
     {
-        WaitUntil($"{machine.Address} ends", () => machine.Process is null || machine.IsReady);
+        _fleet.WaitUntil($"{machine.Address} ends", () => machine.Process is null || machine.IsReady);
         World.Check(machine.Process is null, () => $"a node with a wrong directory is ready: {machine}");
     }
 
@@ -298,30 +293,4 @@ internal sealed class OperatorSimulation(World world)
         group.Region.Peers.Count == Replicas
         && group.LeaderNode is { } leader
         && group.Region.Peers.All(peer => peer.Role == PeerRole.Voter && group.Serves(peer, leader));
-
-    private void CheckPromises()
-    {
-        Promises.Check(_fleet);
-        world.After(world.Between(TimeSpan.Zero, TimeSpan.FromSeconds(4)), CheckPromises);
-    }
-
-    private void Pause(double maxSeconds)
-    {
-        var isOver = false;
-        world.After(world.Between(TimeSpan.Zero, TimeSpan.FromSeconds(maxSeconds)), () => isOver = true);
-        while (!isOver)
-            world.Step();
-    }
-
-    private void WaitUntil(string what, Func<bool> condition)
-    {
-        var deadline = world.Now + _patience;
-        while (!condition())
-        {
-            World.Check(world.Now < deadline, () =>
-                $"waited in vain until {what}: {string.Join("; ", [.. Machines, .. _fleet.Production?.Groups ?? []])}"
-            );
-            Pause(maxSeconds: 1);
-        }
-    }
 }

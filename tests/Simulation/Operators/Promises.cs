@@ -9,22 +9,33 @@ namespace TiKvActors.Simulation.Operators;
 /// </summary>
 internal static class Promises
 {
-    public static void Check(Fleet fleet)
+    public static void CheckRepeatedly(Fleet fleet)
+    {
+        Check(fleet);
+        fleet.World.After(fleet.World.Between(TimeSpan.Zero, TimeSpan.FromSeconds(4)), () => CheckRepeatedly(fleet));
+    }
+
+    private static void Check(Fleet fleet)
     {
         if (fleet.Production is not { Data: not null } cluster)
             return;
-        var nodes = fleet.Processes.Where(node => node.Cluster == cluster && cluster.Responds(node)).ToList();
+        var nodes = cluster.Nodes.ToList();
         if (nodes.Count == 0)
             return;
-        var survivesAnyNode = Diagnose(cluster, nodes).Survival[0].Stops.Length == 0;
+        var survived = Diagnose(cluster).Survival.Where(s => s.Stops.Length == 0).Select(s => s.Failure).ToList();
+        foreach (var (failure, lost) in Failures(nodes).Where(f => survived.Contains(f.Name)))
+        {
+            var stopped = cluster.Groups.FirstOrDefault(group => !group.WorksWithout(lost));
+            World.Check(stopped is null, () =>
+                $"diagnose allows the loss of {failure}, but {stopped} needs {string.Join(" or ", lost.Select(n => n.Address))}"
+            );
+        }
+
         foreach (var node in nodes)
         {
             if (cluster.Groups.FirstOrDefault(group => !group.WorksWithout(node)) is not { } victim)
                 continue;
             fleet.World.Coverage.Count(OperatorSimulation.NodeNeeded);
-            World.Check(!survivesAnyNode, () =>
-                $"diagnose allows the loss of any node, but {victim} needs {node.Address}"
-            );
             var isVoter = victim.Region.Peers.Any(peer =>
                 peer.Role != Protocol.Metapb.PeerRole.Learner
                 && victim.NodeOf(peer) == node
@@ -34,6 +45,24 @@ internal static class Promises
                 $"{node.Address} is called safe to stop, but {victim} needs it"
             );
         }
+    }
+
+    /// <summary>Returns the response of <c>safe-to-stop</c>; empty if the node may restart.</summary>
+    public static string CheckRestart(SimCluster? cluster, NodeProcess node) =>
+        string.Join("; ", (cluster?.Groups ?? []).SelectMany(group => CheckReplicas(group, node).CheckSafeToStop()));
+
+    /// <summary>Returns each set of nodes that a line of <c>diagnose</c> speaks of.</summary>
+    private static IEnumerable<(string Name, NodeProcess[] Lost)> Failures(List<NodeProcess> nodes)
+    {
+        foreach (var (index, node) in nodes.Index())
+        {
+            yield return ("any one node", [node]);
+            foreach (var other in nodes.Take(index))
+                yield return ("any two nodes", [node, other]);
+        }
+
+        foreach (var site in nodes.GroupBy(node => node.Site))
+            yield return ($"site {site.Key}", [.. site]);
     }
 
     public static ReplicaAvailability CheckReplicas(RaftGroup group, NodeProcess node)
@@ -58,7 +87,7 @@ internal static class Promises
         return new ReplicaAvailability(empty.StoreId, [.. responses.Append(empty).DistinctBy(r => r.StoreId)]);
     }
 
-    private static ClusterReport Diagnose(SimCluster cluster, List<NodeProcess> nodes)
+    public static ClusterReport Diagnose(SimCluster cluster)
     {
         var status = cluster.AskPd<GetStoreStatusResponse>(new GetStoreStatusRequest());
         var report = new ClusterReport
@@ -75,13 +104,14 @@ internal static class Promises
             report.Regions.VoterSets
         );
         // An older copy ends at the first message from another node, long before it could answer.
-        var reports = nodes
-            .Where(cluster.Includes)
+        var reports = cluster
+            .Nodes.Where(cluster.Includes)
             .Select(node => new NodeReport
             {
                 Address = node.Address,
                 StoreId = node.Volume.StoreId,
                 MemberId = node.MemberId,
+                Roles = { node.AkkaMember.Roles },
             });
         report.Nodes.AddRange(layout.Complete([.. reports], report.Cluster));
         ClusterDiagnosis.AddFindings(report, layout);

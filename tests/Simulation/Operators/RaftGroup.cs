@@ -11,6 +11,11 @@ namespace TiKvActors.Simulation.Operators;
 /// </summary>
 internal sealed class RaftGroup(Fleet fleet, SimCluster cluster, Region region)
 {
+    /// <summary>How old PD's knowledge of a region's followers can be.</summary>
+    private static readonly TimeSpan _heartbeatInterval = TimeSpan.FromSeconds(10);
+
+    private readonly Dictionary<ulong, TimeSpan> _lastServedAt = [];
+
     public Region Region { get; private set; } = region;
 
     public Peer? Leader { get; private set; }
@@ -30,7 +35,13 @@ internal sealed class RaftGroup(Fleet fleet, SimCluster cluster, Region region)
     public bool Serves(Peer peer, NodeProcess from) =>
         NodeOf(peer) is { } node && node.Reaches(from) && IsOn(node.Volume, peer);
 
-    public bool WorksWithout(NodeProcess lost) => Region.Peers.Any(peer => CanLead(peer, lost));
+    /// <summary>The peers that PD knows to lack their data, or not to respond.</summary>
+    public IEnumerable<Peer> Pending =>
+        Region.Peers.Where(peer =>
+            !_lastServedAt.TryGetValue(peer.Id, out var at) || fleet.World.Now - at >= _heartbeatInterval
+        );
+
+    public bool WorksWithout(params NodeProcess[] lost) => Region.Peers.Any(peer => CanLead(peer, lost));
 
     public void Install(Peer peer, NodeProcess node) =>
         node.Volume = node.Volume with { Replicas = node.Volume.Replicas.Add((cluster.Id, Region.Id, peer.Id)) };
@@ -46,6 +57,8 @@ internal sealed class RaftGroup(Fleet fleet, SimCluster cluster, Region region)
         {
             if (NodeOf(peer) is { } node && node.Reaches(leader) && fleet.World.Chance(0.1))
                 Install(peer, node);
+            if (Serves(peer, leader))
+                _lastServedAt[peer.Id] = fleet.World.Now;
         }
 
         if (Region.IsJoint() && fleet.World.Chance(0.3))
@@ -58,20 +71,30 @@ internal sealed class RaftGroup(Fleet fleet, SimCluster cluster, Region region)
         Term++;
     }
 
+    /// <summary>Applies a change, unless the leader's real check refuses it.</summary>
     public void Change(ChangePeerV2Request request)
     {
+        var available = Region.Peers.Where(peer => Serves(peer, LeaderNode!)).Select(peer => peer.Id).ToList();
+        if (RegionTransitions.CheckChange(Region, request, available) is { } refusal)
+        {
+            fleet.World.Coverage.Count(ChangeScenario.ChangeRefused);
+            fleet.World.Trace(refusal);
+            return;
+        }
+
         Region = RegionTransitions.ChangePeers(Region, request).Region;
         Leader = RegionTransitions.FindPeer(Region, Leader!.Id);
         fleet.World.Trace($"{this}");
+        World.Check(WorksWithout(), () => $"a change has left {this} without a live majority");
     }
 
     public override string ToString() =>
         $"{MetaRegion.Describe(Region.Id)} [{string.Join(", ", Region.Peers.Select(p => $"{p.Role} on {p.StoreId}"))}]";
 
-    private bool CanLead(Peer peer, NodeProcess? lost = null) =>
+    private bool CanLead(Peer peer, params NodeProcess[] lost) =>
         peer.Role != PeerRole.Learner
         && NodeOf(peer) is { } node
-        && node != lost
+        && !lost.Contains(node)
         && IsOn(node.Volume, peer)
-        && Region.IsMajority(other => Serves(other, node) && NodeOf(other) != lost);
+        && Region.IsMajority(other => Serves(other, node) && !lost.Contains(NodeOf(other)));
 }

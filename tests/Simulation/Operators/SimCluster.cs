@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.Cluster.Membership;
 using TiKvActors.Placement;
+using TiKvActors.Placement.Members;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.RaftCmdpb;
@@ -45,6 +46,15 @@ internal sealed class SimCluster
 
     /// <summary>The highest <see cref="Volume.Writes"/> of each store.</summary>
     public Dictionary<ulong, long> SeenWrites { get; } = [];
+
+    /// <summary>The nodes that are in the cluster, and reach PD.</summary>
+    public IEnumerable<NodeProcess> Nodes => _fleet.Processes.Where(node => node.Cluster == this && Responds(node));
+
+    /// <summary>Whether PD and the meta group take requests.</summary>
+    public bool IsServing => _pdNode is not null && Responds(_pdNode);
+
+    /// <summary>PD's last decision about its members.</summary>
+    public MemberStep MemberStep { get; private set; } = MemberStep.None;
 
     private World World => _fleet.World;
 
@@ -104,17 +114,44 @@ internal sealed class SimCluster
         _pd.TakePushes();
         if (Data?.LeaderNode is { } reporter && reporter.Reaches(leader))
             Report(Data, reporter);
-        if (_pd.FindMemberToRetire() is { } retired && !MemberList.Table.Members.Any(m => m.IsLeaving))
-            AskGroup(new MetaMembersRequest { Remove = new() { Id = retired } });
+        if (World.Chance(0.5))
+            CheckMembers();
         ChangeMembers();
+    }
+
+    /// <summary>Runs a round of <c>PdMemberUpdater</c>. Its request may be overtaken by an operator's.</summary>
+    private void CheckMembers()
+    {
+        var errors = new Dictionary<string, string>();
+        var observed = new MemberObservation(AskGroup(new MetaMembersRequest { List = new() }).Members, errors);
+        MemberStep = _pd!.CheckMembers(observed, World.Now);
+        while (MemberStep.NodeToAsk is { } address)
+        {
+            var node = _fleet.Reach(_pdNode!, address);
+            errors[address] = node is null ? "it does not respond" : Promises.CheckRestart(this, node);
+            MemberStep = _pd.CheckMembers(observed, World.Now);
+        }
+
+        if (MemberStep.Change is not { } change)
+            return;
+        World.Trace(MemberStep.Progress);
+        _fleet.OnPdChange(change);
+        World.After(World.Between(TimeSpan.Zero, NodeProcess.TickInterval), () =>
+        {
+            if (IsServing)
+                AskGroup(change);
+        });
     }
 
     private void StartPd(NodeProcess node)
     {
         var snapshot = _pd?.ToSnapshot();
         _pdNode = node;
-        _pd = new PdState(_config, ByteString.CopyFromUtf8($"{World.Steps}"), () =>
-            MemberTableRules.Present(MemberList.Table)
+        _pd = new PdState(
+            _config,
+            ByteString.CopyFromUtf8($"{World.Steps}"),
+            () => MemberTableRules.Present(MemberList.Table),
+            () => [.. _fleet.Processes.Where(p => p.Cluster == this).Select(p => p.AkkaMember)]
         );
         if (snapshot is not null)
             _pd.Restore(snapshot);
@@ -131,7 +168,7 @@ internal sealed class SimCluster
         }
     }
 
-    private void Report(RaftGroup group, NodeProcess leader)
+    private RegionHeartbeatResponse SendHeartbeat(RaftGroup group)
     {
         var step = AskPd<RegionHeartbeatResponse>(
             new RegionHeartbeatRequest
@@ -139,11 +176,17 @@ internal sealed class SimCluster
                 Region = group.Region,
                 Leader = group.Leader,
                 Term = group.Term,
-                PendingPeers = { group.Region.Peers.Where(peer => !group.Serves(peer, leader)) },
+                PendingPeers = { group.Pending },
             }
         );
         _pd!.ApplyPendingHeartbeats();
-        if (step.TransferLeader is { } transfer)
+        return step;
+    }
+
+    private void Report(RaftGroup group, NodeProcess leader)
+    {
+        var step = SendHeartbeat(group);
+        if (step.TransferLeader is { } transfer && group.Serves(transfer.Peer, leader))
             group.Elect(transfer.Peer);
         if (step.ChangePeerV2 is { } change)
         {
@@ -153,6 +196,8 @@ internal sealed class SimCluster
                 Peer = c.Peer,
             });
             group.Change(new ChangePeerV2Request { Changes = { changes } });
+            // A leader reports a change at once. The step in that response is lost, and comes again.
+            SendHeartbeat(group);
         }
     }
 
