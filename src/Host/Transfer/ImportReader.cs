@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
+using System.Text;
 using System.Text.Unicode;
 using CsvHelper;
 using TiKvActors.Host.Terminal;
@@ -38,7 +39,12 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
         var pipe = PipeReader.Create(input, new StreamPipeReaderOptions(bufferSize: BufferBytes, leaveOpen: true));
         // A read from standard input can't be cancelled, so only the wait for it is.
         var firstLine = await PeekLineAsync(pipe, cancellation).WaitAsync(cancellation);
+        // This is all that the reader of a pipe sees of a command that has failed at its start.
+        if (firstLine.Length == 0)
+            throw new CommandException(ExitCode.Failed, "the input is empty");
         var format = ChooseFormat(firstLine);
+        if (PairParser.IsHeader(firstLine) && input.CanSeek && !_isTranscoded && !EndsWithMarker())
+            throw new TruncatedExportException();
         // The parser's offsets are those of UTF-8.
         await using var lineEnds = _isTranscoded ? null : new LineEndStream(pipe.AsStream());
         using var records = CsvReader.Create(lineEnds ?? pipe.AsStream(), ReaderOptions(format, firstLine));
@@ -57,8 +63,13 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
                 var end = records.ByteOffset + records.RawRecord.Length;
                 if (lineEnds?.IsStrayReturn(end) == true)
                     throw new FormatException("a carriage return inside a line needs a quoted field of CSV, or JSON");
-                if (end == lineEnds?.Position && PairParser.IsHeader(firstLine))
-                    throw new FormatException("the export is truncated: its last line has no line break");
+                // A last line without a line break may have only a part of its value.
+                if (
+                    end == lineEnds?.Position
+                    && pairs.IsInExport
+                    && !Ascii.Equals(records.RawRecord, PairParser.EndMarker)
+                )
+                    throw new TruncatedExportException();
                 var parsed = format switch
                 {
                     _ when table is not null => table.Parse(records),
@@ -84,6 +95,20 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
             if (!isSkipped)
                 yield return new ImportRow(pair, lastLine);
         }
+
+        if (pairs.IsInExport)
+            throw new TruncatedExportException();
+    }
+
+    /// <summary>Looks at the end of a file, so that a truncated export is refused before a row is stored.</summary>
+    private bool EndsWithMarker()
+    {
+        var position = input.Position;
+        var tail = new byte[Math.Min(input.Length, BufferBytes)];
+        input.Seek(-tail.Length, SeekOrigin.End);
+        input.ReadExactly(tail);
+        input.Position = position;
+        return Encoding.UTF8.GetString(tail).TrimEnd().EndsWith(PairParser.EndMarker, StringComparison.Ordinal);
     }
 
     /// <summary>Returns the beginning of the first line that isn't empty, without consuming it.</summary>
@@ -97,7 +122,7 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
             if (lines.Length > 1 || read.IsCompleted || read.Buffer.Length >= BufferBytes)
             {
                 var isTyped = path == "-" && !Console.IsInputRedirected;
-                _isTranscoded = isTyped || decoder.CurrentEncoding is not System.Text.UTF8Encoding;
+                _isTranscoded = isTyped || decoder.CurrentEncoding is not UTF8Encoding;
                 pipe.AdvanceTo(read.Buffer.Start);
                 return lines[0];
             }
@@ -133,8 +158,6 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
     {
         var hasTab = firstLine.Contains('\t');
         var hasFields = options.KeyFields.Length > 0 || options.DescribesTable;
-        if (firstLine.Length == 0 && !hasFields)
-            return null;
         if (PairParser.IsHeader(firstLine) || (hasTab && !hasFields))
             return null;
         return Path.GetExtension(path).ToLowerInvariant() switch

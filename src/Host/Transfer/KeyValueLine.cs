@@ -13,6 +13,8 @@ internal readonly record struct KeyValueLine(byte[] Key, byte[] Value, TimeSpan?
 {
     private const string TtlField = "ttl=";
 
+    private static readonly string _escapedMarkerPrefix = @"\x23" + PairParser.MarkerPrefix[1..];
+
     /// <exception cref="FormatException">
     /// No tab, an empty key, a malformed escape or TTL, or one field too many.
     /// </exception>
@@ -42,9 +44,13 @@ internal readonly record struct KeyValueLine(byte[] Key, byte[] Value, TimeSpan?
         var ttl = Ttl is { } time
             ? string.Create(CultureInfo.InvariantCulture, $"\t{TtlField}{Math.Ceiling(time.TotalSeconds)}")
             : "";
-        return hex
-            ? $"{Convert.ToHexStringLower(Key)}\t{Convert.ToHexStringLower(Value)}{ttl}"
-            : $"{KeyText.Escape(Key)}\t{KeyText.Escape(Value)}{ttl}";
+        if (hex)
+            return $"{Convert.ToHexStringLower(Key)}\t{Convert.ToHexStringLower(Value)}{ttl}";
+        // An import would take a header in a value for the beginning of another export.
+        var value = KeyText
+            .Escape(Value)
+            .Replace(PairParser.MarkerPrefix, _escapedMarkerPrefix, StringComparison.Ordinal);
+        return $"{KeyText.Escape(Key)}\t{value}{ttl}";
     }
 
     private static TimeSpan ParseTtl(ReadOnlySpan<char> field)

@@ -9,43 +9,62 @@ namespace TiKvActors.Host.Transfer;
 /// <param name="format">Null if the user has named none.</param>
 internal sealed partial class PairParser(FileFormat? format, bool isHex, Action<string> warn)
 {
-    // A header has no tab, so it can't be mistaken for a pair.
-    public const string EscapedHeader = "# tkv export: escaped";
-    public const string HexHeader = "# tkv export: hex";
+    // A marker has no tab, so it can't be mistaken for a pair.
+    public const string MarkerPrefix = "# tkv export: ";
+    public const string EscapedHeader = MarkerPrefix + "escaped";
+    public const string HexHeader = MarkerPrefix + "hex";
+    public const string EndMarker = MarkerPrefix + "end";
 
     private bool _isEscaped = isHex || format == FileFormat.Escaped;
     private bool _isHex = isHex;
     private bool _hasWarned;
 
+    /// <summary>Whether an export has begun, and its end marker is still to come.</summary>
+    public bool IsInExport { get; private set; }
+
     public static bool IsHeader(string line) => line is EscapedHeader or HexHeader;
 
-    /// <returns>Null for a header. Concatenated exports have several.</returns>
+    /// <returns>Null for a header or an end marker. Concatenated exports have several.</returns>
     /// <exception cref="FormatException"/>
     public KeyValueLine? Parse(ReadOnlySpan<byte> line, long number)
     {
         var tab = line.IndexOf((byte)'\t');
-        if (tab < 0)
+        if (tab < 0 || _isEscaped)
         {
-            ReadHeader(Encoding.UTF8.GetString(line));
+            var text = Encoding.UTF8.GetString(line);
+            if (tab >= 0 && !BeginsNextExport(text))
+                return KeyValueLine.Parse(text, _isHex);
+            ReadMarker(text);
             return null;
         }
 
-        if (_isEscaped)
-            return KeyValueLine.Parse(Encoding.UTF8.GetString(line), _isHex);
         var pair = new KeyValueLine(line[..tab].ToArray(), line[(tab + 1)..].ToArray());
         if (format is null && (line.Contains((byte)'\\') || pair.Value.Contains((byte)'\t')))
             CheckAmbiguity(Encoding.UTF8.GetString(line), pair, number);
         return pair;
     }
 
-    private void ReadHeader(string line)
+    /// <summary>The header of an export that was appended to a truncated one may be in the middle of a line.</summary>
+    private bool BeginsNextExport(string line) =>
+        IsInExport
+        && (
+            line.EndsWith(EscapedHeader, StringComparison.Ordinal) || line.EndsWith(HexHeader, StringComparison.Ordinal)
+        );
+
+    private void ReadMarker(string line)
     {
-        if (!IsHeader(line))
+        var isTruncated = BeginsNextExport(line);
+        if (!isTruncated && !IsHeader(line) && line != EndMarker)
             throw new FormatException("no tab between key and value; CSV and JSON lines need --key-field");
         if (format == FileFormat.Pairs)
             throw new FormatException("the file is an export; leave out --format");
+        IsInExport = line != EndMarker;
+        if (!IsInExport)
+            return;
         _isEscaped = true;
-        _isHex = line == HexHeader;
+        _isHex = line.EndsWith(HexHeader, StringComparison.Ordinal);
+        if (isTruncated)
+            throw new FormatException("another export begins here, but the one before it is truncated");
     }
 
     /// <summary>Guards against an export without a header: one of 1.0.0-rc.1, or one that was filtered.</summary>

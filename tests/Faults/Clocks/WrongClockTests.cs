@@ -67,7 +67,10 @@ public sealed class WrongClockTests(ITestOutputHelper print)
         await node.WaitForLogAsync();
 
         Assert.Equal("good", await node.RestoreAsync("--to", time));
-        Assert.Equal("# tkv export: escaped\nk\tgood", await cluster.RunAsync("txn", "export", "--at", time));
+        Assert.Equal(
+            "# tkv export: escaped\nk\tgood\n# tkv export: end",
+            await cluster.RunAsync("txn", "export", "--at", time)
+        );
         var change = (await cluster.RunAsync("watch", "--from", time, "--ordered", "--limit", "1")).Split('\t');
         Assert.Equal("mistake", change[^1]);
         Assert.InRange(Parse(change[0]), Parse(time), DateTimeOffset.UtcNow);

@@ -360,7 +360,10 @@ public class CommandLineTests(SharedPlayground cluster)
         await RunAsync("ctl", "region", "split", "import:01000");
         var (exitCode, output, _) = await RunAsync("raw", "export", "import:", "import;");
         Assert.Equal(0, exitCode);
-        Assert.Equal("# tkv export: escaped\n" + string.Concat(lines.Order(StringComparer.Ordinal)), output);
+        Assert.Equal(
+            $"# tkv export: escaped\n{string.Concat(lines.Order(StringComparer.Ordinal))}# tkv export: end\n",
+            output
+        );
         var checksum = (await RunAsync("raw", "checksum", "import:", "import;")).Output;
         Assert.Contains("keys 3000", checksum, StringComparison.Ordinal);
     }
@@ -374,7 +377,7 @@ public class CommandLineTests(SharedPlayground cluster)
         Assert.Equal(0, (await RunAsync("raw", "import", file, "--hex")).ExitCode);
         Assert.Equal((0, @"\x0A\xFF" + "\n", ""), await RunAsync("raw", "get", "hex:a"));
         Assert.Equal(
-            "# tkv export: hex\n" + await File.ReadAllTextAsync(file),
+            $"# tkv export: hex\n{await File.ReadAllTextAsync(file)}# tkv export: end\n",
             (await RunAsync("raw", "export", "--hex", "6865783a", "6865783b")).Output
         );
     }

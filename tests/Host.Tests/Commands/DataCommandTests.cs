@@ -47,6 +47,7 @@ public sealed class DataCommandTests(SharedPlayground cluster) : IDisposable
         byte[][] values =
         [
             .. texts.Select(System.Text.Encoding.UTF8.GetBytes),
+            [.. "# tkv export: escaped"u8],
             [.. Enumerable.Range(0, 256).Select(i => (byte)i)],
         ];
         var prefix = System.Text.Encoding.UTF8.GetBytes(_prefix);
@@ -60,6 +61,35 @@ public sealed class DataCommandTests(SharedPlayground cluster) : IDisposable
         var copy = await LinesAsync("txn", "scan");
         Assert.Equal(values.Length, copy.Length);
         Assert.Equal(await LinesAsync("raw", "scan"), copy);
+    }
+
+    [Theory]
+    [InlineData("raw")]
+    [InlineData("txn")]
+    public async Task Export_of_an_empty_range_is_complete(string kind)
+    {
+        var (export, _) = await cluster.RunAsync(0, kind, "export", "--prefix", _prefix);
+
+        Assert.Equal("# tkv export: escaped\n# tkv export: end\n", export);
+        Assert.Equal("imported 0 keys\n", (await cluster.RunAsync(0, kind, "import", Write(export))).Error);
+    }
+
+    [Fact]
+    public async Task Export_gets_its_name_only_when_it_is_complete()
+    {
+        await cluster.Client.Transactions.RunAsync(transaction => transaction.PutAsync(_prefix, "v"));
+        var file = _directory.File("export");
+        string[] export = ["txn", "export", "--prefix", _prefix, "--output", file];
+
+        await cluster.RunAsync(2, [.. export, "--at", "never"]);
+        Assert.Empty(Directory.GetFiles(_directory.Path));
+
+        Assert.Equal("", (await cluster.RunAsync(0, export)).Output);
+        Assert.Contains("it exists", (await cluster.RunAsync(2, export)).Error);
+        Assert.Equal([file], Directory.GetFiles(_directory.Path));
+        Assert.Equal($"# tkv export: escaped\n{_prefix}\tv\n# tkv export: end\n", File.ReadAllText(file));
+    }
+
     }
 
     [Fact]

@@ -6,6 +6,9 @@ namespace TiKvActors.Host.Tests.Transfer;
 
 public sealed class ImportReaderTests : IDisposable
 {
+    private const string Header = "# tkv export: escaped\n";
+    private const string End = "# tkv export: end\n";
+
     private static readonly ImportOptions _byId = new() { KeyFields = ["id"] };
 
     private readonly DuplicateFinder _duplicates = new(Path.GetTempPath(), runBytes: 4096);
@@ -42,11 +45,49 @@ public sealed class ImportReaderTests : IDisposable
     public async Task Bad_row_is_named(string file, string message) =>
         Assert.StartsWith(message, await ErrorAsync(ReadAsync(file, _byId with { Prefix = [1] })));
 
+    [Fact]
+    public async Task Stray_carriage_return_does_not_cut_a_value_short() =>
+        Assert.StartsWith("line 2: a carriage", await ErrorAsync(ReadAsync("\uFEFFa\tb\r\nk\ta\rb\tc\n", new())));
+
     [Theory]
-    [InlineData("\uFEFFa\tb\r\nk\ta\rb\tc\n", "line 2: a carriage return")]
-    [InlineData("# tkv export: escaped\na\tfull\nb\ttrunc", "line 3: the export is truncated")]
-    public async Task Value_is_never_cut_short(string file, string message) =>
-        Assert.StartsWith(message, await ErrorAsync(ReadAsync(file, new())));
+    [InlineData(Header + "a\tfull\nb\tfull\tttl=60\n" + End)]
+    [InlineData("# tkv export: hex\n61\t66756c6c\n62\t66756c6c\n" + End)]
+    public async Task Export_that_is_cut_at_any_byte_is_refused_and_yields_only_whole_rows(string export)
+    {
+        // Only the last line break may be missing.
+        for (var length = 0; length < export.Length - 1; length++)
+        {
+            var cut = export[..length];
+            await RefusedAsync(new Pipe(cut), new(), wholeRows: true);
+            await RefusedAsync(new MemoryStream(Encoding.UTF8.GetBytes(cut)), new(), wholeRows: false);
+            if (length >= Header.Length)
+                await RefusedAsync(new Pipe(cut), new() { FirstLine = 100 }, wholeRows: false);
+            if (length > 0)
+                await RefusedAsync(new Pipe(cut + export), new(), wholeRows: true);
+        }
+
+        Assert.Equal(["a=full", "b=full"], await ReadAsync(export[..^1], new()));
+
+        async Task RefusedAsync(Stream input, ImportOptions options, bool wholeRows)
+        {
+            await Assert.ThrowsAnyAsync<CommandException>(async () =>
+            {
+                var reader = new ImportReader(input, "file", options, _warnings.Add);
+                await foreach (var row in reader.ReadAsync(_duplicates, default))
+                    Assert.True(wholeRows && row.Pair.Value.AsSpan().SequenceEqual("full"u8), $"line {row.LastLine}");
+            });
+        }
+    }
+
+    [Fact]
+    public async Task Exports_can_be_concatenated_and_converted()
+    {
+        var file = Header + End + "# tkv export: hex\n61\t41\n" + End + Header + "b\t\\x42\n" + End + "\n";
+        Assert.Equal(["a=A", "b=B"], await ReadAsync(file, new()));
+        var utf16 = Encoding.Unicode.GetBytes("\uFEFF" + file.Replace("\n", "\r\n"));
+        Assert.Equal(["a=A", "b=B"], await ReadAsync(utf16, new()));
+        Assert.Contains("truncated", await ErrorAsync(ReadAsync(utf16[..^42], new())));
+    }
 
     [Fact]
     public async Task Delimiter_is_not_guessed_if_two_fit()
@@ -109,7 +150,7 @@ public sealed class ImportReaderTests : IDisposable
 
     [Fact]
     public async Task Resumed_import_reads_the_header_of_an_export() =>
-        Assert.Equal(["b=A"], await ReadAsync("# tkv export: escaped\nbad\nb\t\\x41\n", new() { FirstLine = 3 }));
+        Assert.Equal(["b=A"], await ReadAsync(Header + "bad\nb\t\\x41\n" + End, new() { FirstLine = 3 }));
 
     [Fact]
     public async Task Resumed_import_does_not_skip_rows_that_an_open_quote_has_swallowed() =>
@@ -137,7 +178,7 @@ public sealed class ImportReaderTests : IDisposable
     }
 
     private static async Task<string> ErrorAsync(Task reading) =>
-        (await Assert.ThrowsAsync<CommandException>(() => reading)).Message;
+        (await Assert.ThrowsAnyAsync<CommandException>(() => reading)).Message;
 
     private Task<List<string>> ReadAsync(string file, ImportOptions options) =>
         ReadAsync(Encoding.UTF8.GetBytes(file), options);
@@ -150,6 +191,11 @@ public sealed class ImportReaderTests : IDisposable
             .ReadAsync(_duplicates, cancellation)
             .Select(row => $"{Encoding.UTF8.GetString(row.Pair.Key)}={Encoding.UTF8.GetString(row.Pair.Value)}")
             .ToListAsync(cancellation);
+
+    private sealed class Pipe(string text) : MemoryStream(Encoding.UTF8.GetBytes(text))
+    {
+        public override bool CanSeek => false;
+    }
 
     /// <summary>A terminal at which the user stops typing. Like the system call, its read can't be cancelled.</summary>
     private sealed class Terminal(byte[] typed) : MemoryStream(typed)

@@ -178,7 +178,7 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
                 e,
                 $"the rows up to line {importer.ImportedLines} are stored ({importer.Rows} in this run)"
                     + (importer.HasRowsInFlight ? ", and perhaps some later ones" : "")
-                    + $"; resume with --from-line {importer.ImportedLines + 1}"
+                    + (e is TruncatedExportException ? "" : $"; resume with --from-line {importer.ImportedLines + 1}")
             );
         }
 
@@ -202,10 +202,15 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
         var format = new Option<string>("--format")
         {
             Description =
-                @"escaped: a header, then key<TAB>value with \xNN and \\; "
+                @"escaped: a header, key<TAB>value with \xNN and \\, and an end marker; "
                 + "jsonl: JSON lines for other programs, in which a JSON value stays JSON",
             DefaultValueFactory = _ => "escaped",
         }.AcceptOnlyFromAmong("escaped", "jsonl");
+        var path = new Option<string?>("--output")
+        {
+            Description = "New file to write; it is named FILE.partial until it is complete (default: standard output)",
+            HelpName = "FILE",
+        };
         var at = new Option<string?>("--at")
         {
             Description = $"Time of the snapshot (default: now): {PastTimeParser.Forms}",
@@ -220,10 +225,11 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
                         : "A key that expires is printed with its remaining time to live."
                 )
                 + " 'import' restores the exact bytes from either --format, but doesn't read the output of --json.\n\n"
-                + $"Example: tkv {Parent} export --prefix user: --format jsonl > users.jsonl"
+                + $"Example: tkv {Parent} export --prefix user: --format jsonl --output users.jsonl"
         );
         var bounds = new RangeArguments(command, keys);
         command.Add(format);
+        command.Add(path);
         if (isTransactional)
             command.Add(at);
         return common.WithClient(command, async (client, parsed, console, cancellation) =>
@@ -233,6 +239,8 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
             var isHex = keys.IsHex(parsed);
             if (isJsonLines && isHex)
                 throw new CommandException(ExitCode.BadUsage, "--hex is only for the escaped format");
+            using var file = parsed.GetValue(path) is { } name and not "-" ? new ExportFile(name) : null;
+            Action<string> write = file is null ? parsed.InvocationConfiguration.Output.Write : file.Write;
             var progress = new ProgressLine(
                 parsed.InvocationConfiguration.Error,
                 "export",
@@ -263,6 +271,9 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
                         key => client.Raw.GetTtlAsync(key, cancellation),
                         cancellation
                     );
+            var hasMarkers = !isJsonLines && !output.Json;
+            if (hasMarkers)
+                output.Line(isHex ? PairParser.HexHeader : PairParser.EscapedHeader);
             await foreach (var line in lines)
             {
                 if (isJsonLines)
@@ -275,11 +286,7 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
                         line.Ttl
                     );
                 else
-                {
-                    if (count == 0)
-                        output.Line(isHex ? PairParser.HexHeader : PairParser.EscapedHeader);
                     output.Line(line.Format(isHex));
-                }
 
                 bytes += line.Key.Length + line.Value.Length + 2;
                 progress.Report(++count, bytes);
@@ -287,14 +294,17 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
                     Print();
             }
 
+            if (hasMarkers)
+                output.Line(PairParser.EndMarker);
             Print();
+            file?.Complete();
             progress.Done();
             if (count == 0)
                 await new OtherKindHint(isTransactional).PrintAsync(client, range, "export", console, cancellation);
 
             void Print()
             {
-                parsed.InvocationConfiguration.Output.Write(page.ToString());
+                write(page.ToString());
                 page.GetStringBuilder().Clear();
             }
         });
