@@ -382,7 +382,8 @@ internal sealed partial class FakeCluster : ITransport
     {
         var context = request.Context;
         Assert.Equal(Id, context.ClusterId);
-        Assert.Equal(ApiVersion, context.ApiVersion);
+        // TiKV refuses V1Ttl in a request.
+        Assert.Equal(ApiVersion == APIVersion.V1Ttl ? APIVersion.V1 : ApiVersion, context.ApiVersion);
         Assert.InRange(context.MaxExecutionDurationMs, 1ul, 60_000ul);
         Assert.Equal(16, context.TraceId.Length);
         var region = _regions.FirstOrDefault(r => r.Id == context.RegionId);

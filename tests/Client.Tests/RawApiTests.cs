@@ -1,4 +1,7 @@
+using TiKvActors.Client.Transport;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Client.Tests;
 
@@ -50,6 +53,39 @@ public class RawApiTests
         cluster.OnKv = null;
         Assert.Equal(new RawTtl(null), await client.GetTtlAsync("k".B()));
         Assert.Null(await client.GetTtlAsync("absent".B()));
+    }
+
+    [Theory]
+    [InlineData(null)]
+    [InlineData(TikvApiVersion.V1)]
+    [InlineData(TikvApiVersion.V1Ttl)]
+    public async Task TiKV_is_asked_for_a_ttl_only_in_a_mode_that_has_them(TikvApiVersion? mode)
+    {
+        var cluster = new FakeCluster(APIVersion.V1Ttl);
+        cluster.OnPd = (address, request, _) =>
+            request switch
+            {
+                GetClusterIdentityRequest => throw new NodeUnreachableException(address, "unknown service")
+                {
+                    Status = Grpc.Core.StatusCode.Unimplemented,
+                },
+                GetMembersRequest => Task.FromResult<IPdResponse?>(
+                    new GetMembersResponse { Header = new() { ClusterId = FakeCluster.Id } }
+                ),
+                _ => Task.FromResult<IPdResponse?>(null),
+            };
+        await using var tikv = cluster.NewClient(new TikvClientOptions { ApiVersion = mode });
+
+        if (mode == TikvApiVersion.V1Ttl)
+        {
+            Assert.Null(await tikv.Raw.GetTtlAsync("k".B()));
+            Assert.Equal(APIVersion.V1, Assert.Single(cluster.KvRequests).Request.Context.ApiVersion);
+        }
+        else
+        {
+            await Assert.ThrowsAsync<InvalidRequestException>(() => tikv.Raw.GetTtlAsync("k".B()));
+            Assert.Empty(cluster.KvRequests);
+        }
     }
 
     [Fact]

@@ -26,7 +26,13 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
     /// <summary>
     /// Creates a context for requests about keys of this keyspace. The router adds the region and the peer.
     /// </summary>
-    public Context NewContext() => new() { ApiVersion = keys.ApiVersion, KeyspaceId = keys.Keyspace.Value };
+    public Context NewContext() =>
+        new()
+        {
+            // TiKV refuses V1Ttl in a request. That mode differs from V1 only in how the store encodes values.
+            ApiVersion = keys.ApiVersion == APIVersion.V1Ttl ? APIVersion.V1 : keys.ApiVersion,
+            KeyspaceId = keys.Keyspace.Value,
+        };
 
     public ValueTask<CachedRegion> LocateAsync(Call call, ByteString requestKey) =>
         Cache.Find(requestKey) is { } known

@@ -90,6 +90,19 @@ public sealed class DataCommandTests(SharedPlayground cluster) : IDisposable
         Assert.Equal($"# tkv export: escaped\n{_prefix}\tv\n# tkv export: end\n", File.ReadAllText(file));
     }
 
+    [Fact]
+    public async Task Raw_export_from_TiKV_needs_the_API_mode_and_then_keeps_the_TTLs()
+    {
+        await cluster.Client.Raw.PutAsync(_prefix, "v", TimeSpan.FromHours(1));
+        await using var pd = await TikvPd.StartAsync(cluster.Endpoint);
+        string[] export = ["raw", "export", "--prefix", _prefix, "--endpoint", $"127.0.0.1:{pd.Port}"];
+
+        var (nothing, refusal) = await Programs.RunTkvAsync(2, export);
+        var (exported, _) = await Programs.RunTkvAsync(0, [.. export, "--api", "v2"]);
+
+        Assert.Equal("", nothing);
+        Assert.Contains("--api", refusal);
+        Assert.Contains($"{_prefix}\tv\tttl=3", exported);
     }
 
     [Fact]

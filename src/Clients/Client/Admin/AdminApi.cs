@@ -48,6 +48,7 @@ public sealed class AdminApi
     // Known once the client has connected.
     internal ulong ClusterId => _cluster.Pd.ClusterId;
     internal APIVersion ApiVersion => _cluster.Keys.ApiVersion;
+    internal bool IsApiVersionAssumed => _cluster.Pd.IsTikv && _cluster.Environment.Options.ApiVersion is null;
     internal KeyKind KeyKind => _cluster.KeyKind;
 
     /// <summary>Splits regions at the given keys, for example to spread an expected load.</summary>

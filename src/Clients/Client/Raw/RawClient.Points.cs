@@ -112,6 +112,11 @@ internal sealed partial class RawClient
                     cancellationToken
                 )
                 .ConfigureAwait(false);
+            if (cluster.Pd.IsTikv && Keys.ApiVersion == APIVersion.V1)
+                throw new InvalidRequestException(
+                    "API mode v1 has no TTLs, and a request for one would crash TiKV. "
+                        + "If the cluster has another mode, set the option ApiVersion, or give tkv --api"
+                );
             var requestKey = Keys.ToRequestKey(key.Span);
             var response = await Router
                 .SendAsync<RawGetKeyTTLResponse>(call, requestKey, () => new RawGetKeyTTLRequest { Key = requestKey })

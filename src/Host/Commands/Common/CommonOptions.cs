@@ -68,6 +68,16 @@ internal sealed class CommonOptions
     /// <summary>The option <c>--keyspace</c>, for a command whose parent has only the other options.</summary>
     public Option Keyspace => _keyspace;
 
+    /// <summary>The option <c>--api</c>, for the commands that depend on TiKV's mode.</summary>
+    public Option<string?> Api { get; } =
+        new Option<string?>("--api")
+        {
+            Description =
+                "API mode of a cluster of TiKV itself, which doesn't report it; it must match the stores' settings",
+            HelpName = "v2|v1|v1ttl",
+            Recursive = true,
+        }.AcceptOnlyFromAmong("v2", "v1", "v1ttl");
+
     public void AddTo(Command command)
     {
         command.Add(_endpoint);
@@ -161,6 +171,7 @@ internal sealed class CommonOptions
         new()
         {
             Keyspace = parsed.GetValue(_keyspace),
+            ApiVersion = parsed.GetValue(Api) is { } mode ? Enum.Parse<TikvApiVersion>(mode, ignoreCase: true) : null,
             CallTimeout = Timeout(parsed),
             ConnectTimeout = Timeout(parsed),
             Tls = _tls.Read(parsed),

@@ -239,6 +239,14 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
             var isHex = keys.IsHex(parsed);
             if (isJsonLines && isHex)
                 throw new CommandException(ExitCode.BadUsage, "--hex is only for the escaped format");
+            // TiKV can't be asked whether it has TTLs: a request for one crashes a store that has none.
+            if (!isTransactional && client.Admin.IsApiVersionAssumed)
+                throw new CommandException(
+                    ExitCode.BadUsage,
+                    "TiKV doesn't report its API mode, and without it the export could lose the keys' times to live; "
+                        + "give --api v2 if the stores have storage.api-version = 2, "
+                        + "--api v1ttl if they only have storage.enable-ttl = true, and otherwise --api v1"
+                );
             using var file = parsed.GetValue(path) is { } name and not "-" ? new ExportFile(name) : null;
             Action<string> write = file is null ? parsed.InvocationConfiguration.Output.Write : file.Write;
             var progress = new ProgressLine(

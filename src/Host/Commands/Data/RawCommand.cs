@@ -33,6 +33,7 @@ internal static class RawCommand
         foreach (var transfer in new ImportExportCommands(_common, _keys, isTransactional: false).Create())
             command.Add(transfer);
         _common.AddWithKeyspaceTo(command);
+        command.Add(_common.Api);
         _keys.AddTo(command);
         return command;
     }
