@@ -21,7 +21,12 @@ public sealed class NodeTests
                 CompressesResponses = true,
             }
         );
-        await using var secure = await TestServer.StartAsync(s => s with { Tls = tls });
+        await using var secure = await TestServer.StartAsync(s =>
+            s with
+            {
+                Tls = new TlsFiles(tls, [], TimeProvider.System),
+            }
+        );
         await ForeignClient.AssertPassesAsync(
             "grpc.js",
             new

@@ -68,17 +68,6 @@ public sealed class TlsTests : IDisposable
         var client = second.Certificate("client", []);
         Assert.Equal("page by HTTP/2\n", await PageAsync(server, _authority, first));
 
-        // The server reports a certificate that it can't use, and keeps using the former one.
-        File.WriteAllText(file, "no certificate");
-        await Eventually.TrueAsync(
-            async () => await PageAsync(server, _authority, first) == "page by HTTP/2\n" && !server.Reports.IsEmpty,
-            "nothing is reported"
-        );
-        Assert.EndsWith(
-            "the former certificates stay in use: the CA file contains no certificate",
-            Assert.Single(server.Reports)
-        );
-
         second.WritePem(second.Certificate("server", ["127.0.0.1"]), _directory.File("server"), null);
         File.WriteAllText(file, second.Pem);
         await Eventually.TrueAsync(
@@ -168,5 +157,5 @@ public sealed class TlsTests : IDisposable
     private Task<TestServer> StartAsync(string? clientCaFile) => StartAsync(Settings(clientCaFile));
 
     private static Task<TestServer> StartAsync(TlsSettings settings) =>
-        TestServer.StartAsync(s => s with { Tls = settings });
+        TestServer.StartAsync(s => s with { Tls = new TlsFiles(settings, [], TimeProvider.System) });
 }

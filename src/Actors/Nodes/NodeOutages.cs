@@ -63,9 +63,7 @@ internal static class NodeOutages
         if (!FileDescriptors.HasRoomFor(ConnectionKind.Client))
             yield return "the node refuses new client connections, "
                 + $"because file descriptors are short (limit {FileDescriptors.Limit}). {FileDescriptors.Remedy}";
-        if (node.CertificateWarning is { } problem)
-            yield return problem;
-        foreach (var warning in node.AccessWarnings)
+        foreach (var warning in node.CertificateWarnings.Concat(node.AccessWarnings))
             yield return warning;
     }
 }

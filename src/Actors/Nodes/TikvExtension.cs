@@ -191,8 +191,13 @@ internal sealed class TikvExtension : IExtension
     /// </summary>
     public long? PdTime => Node?.PdTime.Milliseconds;
 
-    /// <summary>Warns if the node's certificate expires soon, or other nodes refuse it; else null.</summary>
-    public string? CertificateWarning => ActorTls.FindOwnProblem(_system) ?? CertificateExpiry.OfNode(_system);
+    /// <summary>Warns if the node has refused new TLS files, or its certificate expires soon or is refused.</summary>
+    public IEnumerable<string> CertificateWarnings =>
+        new[]
+        {
+            ActorTls.Of(_system.Settings)?.Current.RenewalProblem,
+            ActorTls.FindOwnProblem(_system) ?? CertificateExpiry.OfNode(_system),
+        }.OfType<string>();
 
     /// <summary>
     /// What is wrong with the node's access control or its audit log, each with its remedy. The layer above sets it.

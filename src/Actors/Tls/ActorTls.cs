@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Akka.Actor;
 using Akka.Actor.Setup;
@@ -15,8 +14,6 @@ namespace TiKvActors.Actors.Tls;
 /// <param name="current">Returns the node's certificates, on any thread.</param>
 internal sealed class ActorTls(Func<NodeCertificates> current) : Setup
 {
-    private const string ForClients = "1.3.6.1.5.5.7.3.2";
-
     /// <summary>
     /// The setup without which Akka has no TLS. It refuses all: <see cref="Workarounds.ActorTlsHandshake"/> replaces
     /// Akka's.
@@ -46,30 +43,18 @@ internal sealed class ActorTls(Func<NodeCertificates> current) : Setup
         Of(system.Settings)?.Current.Own.TargetCertificate
         ?? system.Settings.Setup.Get<DotNettySslSetup>().Value?.Certificate;
 
-    /// <summary>
-    /// Returns why the node can't use its files, or why other nodes will refuse its certificate; else null.
-    /// </summary>
+    /// <summary>Returns why other nodes will refuse the certificate that the node shows at present; else null.</summary>
     internal static string? FindOwnProblem(ActorSystem system)
     {
-        if (Of(system.Settings)?.Current.RenewalProblem is { } unusable)
-            return unusable;
         if (CertificateOf(system) is not { } own)
             return null;
+        var tls = Of(system.Settings);
+        var now = TimeProvider.System.GetUtcNow();
         var host = ((ExtendedActorSystem)system).Provider.DefaultAddress.Host;
-        var usages = own
-            .Extensions.OfType<X509EnhancedKeyUsageExtension>()
-            .SingleOrDefault()
-            ?.EnhancedKeyUsages.Cast<Oid>();
-        string? problem = null;
-        if (
-            usages?.Select(usage => usage.Value).ToHashSet().IsSupersetOf([PeerCertificate.ForServers, ForClients])
-            == false
-        )
-            problem = "is not valid for both servers and clients";
-        else if (usages is null && Of(system.Settings) is { RequiresServerAuth: true })
-            problem = "lacks extendedKeyUsage = serverAuth, clientAuth";
-        else if (host is not null && !own.MatchesHostname(host.Trim('[', ']')))
-            problem = $"is not for its host {host}";
+        var problem = CertificateDefects
+            .Of(own, host is null ? [] : [host], needsUsages: tls is { RequiresServerAuth: true }, now)
+            .Concat(tls is null ? [] : CertificateDefects.OfChain(tls.Current, now))
+            .FirstOrDefault();
         return problem is null
             ? null
             : $"the node's certificate {problem}, so other nodes refuse it. Replace the files of tikv.tls";

@@ -9,6 +9,7 @@ namespace TiKvActors.Actors.Tls;
 internal sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
 {
     internal const string ForServers = "1.3.6.1.5.5.7.3.1";
+    internal const string ForClients = "1.3.6.1.5.5.7.3.2";
 
     private static readonly TimeSpan _checkInterval = TimeSpan.FromSeconds(2);
 

@@ -1,4 +1,3 @@
-using Akka.Event;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using TiKvActors.Node.Access;
@@ -23,9 +22,7 @@ internal sealed class ManagementServer : IAsyncDisposable
     public static async Task<ManagementServer> StartAsync(TikvNode host, ManagementSettings settings)
     {
         var builder = NewBuilder();
-        var configure = settings.Tls is { } tls
-            ? WebServer.WithTls(tls, host.Access, (what, _) => host.System.Log.Error("Management port: {Reason}", what))
-            : _ => { };
+        var configure = host.Tls is { } tls ? WebServer.WithTls(tls, host.Access) : _ => { };
         builder.Listen(settings.Host, settings.Port, "tikv.management.host", "tikv.management.port", configure);
         var web = builder.Build();
         web.Use(CrossSiteGuard.Of(host.System.Settings.Config).CheckUnlessProbeAsync);

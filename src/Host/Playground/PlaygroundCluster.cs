@@ -95,7 +95,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         var pds = Enumerable.Range(1, _options.Pds).Select(n => PlaygroundAddress.GrpcOf(n, _options)).ToList();
         await using var client = new TikvClient(
             string.Join(',', pds.Select(p => p.PdAddress)),
-            new TikvClientOptions { Tls = pds[0].Common.Tls.ForClients() }
+            new TikvClientOptions { Tls = pds[0].Tls.ForClients() }
         );
         await new DemoWorkload(client, Say).RunAsync(cancellation);
     }
@@ -232,7 +232,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         {
             ConnectTimeout = _startTimeout,
             CallTimeout = _startTimeout,
-            Tls = pds[0].Common.Tls.ForClients(),
+            Tls = pds[0].Tls.ForClients(),
         };
         await using var client = await WaitAsync(
             TikvClient.ConnectAsync(string.Join(',', pds.Select(p => p.PdAddress)), options, cancellation),

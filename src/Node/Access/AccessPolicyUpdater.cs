@@ -21,15 +21,16 @@ internal sealed class AccessPolicyUpdater(NodeAccessControl access) : UntypedAct
     /// <summary>The interval until PD has answered once.</summary>
     private static readonly TimeSpan _firstPollInterval = TimeSpan.FromMilliseconds(500);
 
-    private static readonly TimeSpan _certificateInterval = TimeSpan.FromHours(1);
+    private static readonly TimeSpan _warningInterval = TimeSpan.FromHours(1);
 
     private readonly ActorSelection _pd = Context.ActorSelection("/user/tikv/pd");
     private bool _hasResponse;
+    private List<string> _loggedWarnings = [];
 
     private enum Signal
     {
         Poll,
-        CheckCertificate,
+        RepeatWarnings,
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
@@ -42,12 +43,7 @@ internal sealed class AccessPolicyUpdater(NodeAccessControl access) : UntypedAct
     protected override void PreStart()
     {
         Timers.StartPeriodicTimer(Signal.Poll, Signal.Poll, TimeSpan.Zero, _firstPollInterval);
-        Timers.StartPeriodicTimer(
-            Signal.CheckCertificate,
-            Signal.CheckCertificate,
-            TimeSpan.Zero,
-            _certificateInterval
-        );
+        Timers.StartPeriodicTimer(Signal.RepeatWarnings, Signal.RepeatWarnings, _warningInterval);
     }
 
     protected override void OnReceive(object message)
@@ -55,6 +51,7 @@ internal sealed class AccessPolicyUpdater(NodeAccessControl access) : UntypedAct
         switch (message)
         {
             case Signal.Poll:
+                CheckCertificates();
                 access.EndStreamsIfStale();
                 Tikv.Get(Context.System).AccessWarnings = access.Warnings;
                 var request = new GetAccessRequest { Header = new RequestHeader() };
@@ -76,14 +73,22 @@ internal sealed class AccessPolicyUpdater(NodeAccessControl access) : UntypedAct
                     Learn(policy);
                 access.SaveAsync().PipeTo(Sender, success: version => new AccessPolicy { Version = version });
                 break;
-            case Signal.CheckCertificate:
-                if (Tikv.Get(Context.System).CertificateWarning is { } warning)
-                    Logging.GetLogger(Context.System, Name).CertificateExpires(warning);
+            case Signal.RepeatWarnings:
+                _loggedWarnings = [];
                 break;
             default:
                 Unhandled(message);
                 break;
         }
+    }
+
+    /// <summary>Logs new warnings. This also makes a node without connections read its files.</summary>
+    private void CheckCertificates()
+    {
+        var warnings = Tikv.Get(Context.System).CertificateWarnings.ToList();
+        foreach (var warning in warnings.Except(_loggedWarnings))
+            Logging.GetLogger(Context.System, Name).CertificateExpires(warning);
+        _loggedWarnings = warnings;
     }
 
     private void OnResponse(GetAccessResponse response)

@@ -11,7 +11,7 @@ internal static class LogMessages
     public static void FileNotWritten(this ILoggingAdapter log, string file, Exception cause) =>
         log.Error("TKA911 Cannot write {File}: {Reason}", file, cause.Message);
 
-    /// <remarks>It expires soon, or doesn't fit its node. See docs/operating/tls.md.</remarks>
+    /// <remarks>It expires soon, doesn't fit its node, or the node has refused new files. See docs/operating/tls.md.</remarks>
     public static void CertificateExpires(this ILoggingAdapter log, string warning) =>
         log.Warning("TKA912 Renew a certificate: {Warning}", warning);
 

@@ -37,14 +37,22 @@ internal sealed record ClientPortSettings(
             NetworkAddress.Join(AdvertisedHost, AdvertisedPdPort ?? PdPort),
             NetworkAddress.Join(AdvertisedHost, AdvertisedStorePort ?? StorePort),
             NetworkAddress.Join(AdvertisedHost, AdvertisedStatusPort ?? StatusPort),
-            Common.Tls is not null
+            Tls is not null
         );
+
+    /// <summary>The value of <c>tikv.tls</c>; null without TLS.</summary>
+    public TlsSettings? Tls { get; private init; }
+
+    /// <summary>The names by which other nodes and clients reach the node.</summary>
+    public IReadOnlyList<string> PublicHosts => [ActorHost, AdvertisedHost];
 
     /// <summary>The value of <c>tikv.access.max-staleness</c>.</summary>
     public TimeSpan MaxGrantStaleness { get; private init; }
 
     /// <summary>The value of <c>tikv.grpc.max-receiving-size</c>.</summary>
     public long ReceivingBytes { get; private init; }
+
+    private string ActorHost { get; init; } = "";
 
     private string AdvertisedHost { get; init; } = "";
 
@@ -85,7 +93,6 @@ internal sealed record ClientPortSettings(
             {
                 MaxReceiveBytes = (int)Math.Min(receiving, int.MaxValue),
                 CompressesResponses = config.Switch("compress-responses"),
-                Tls = TlsSettings.From(system),
                 Browsers = CrossSiteGuard.Of(system),
             }
         )
@@ -96,6 +103,8 @@ internal sealed record ClientPortSettings(
                 _ when host.Length == 0 || WebServer.IsAnyAddress(host) || Path.IsPathRooted(host) => publicHost,
                 _ => host,
             },
+            Tls = TlsSettings.From(system),
+            ActorHost = publicHost,
             MaxGrantStaleness = staleness,
             ReceivingBytes = receiving,
             AdvertisedPdPort = Port("advertised-pd-port"),

@@ -81,8 +81,7 @@ internal sealed class ClientPorts : IAsyncDisposable
             access,
             TimeProvider.System
         );
-        // This mode doesn't remember a failure, such as a certificate being replaced.
-        _client = new Lazy<TikvClient>(createClient, LazyThreadSafetyMode.PublicationOnly);
+        _client = new Lazy<TikvClient>(createClient);
         _rules = new StoreCallLimits(settings.MaxResponseBytes, _redirections);
     }
 
@@ -97,6 +96,9 @@ internal sealed class ClientPorts : IAsyncDisposable
 
     /// <summary>The addresses at which clients on other machines reach the ports.</summary>
     public ClientAddresses Advertised => _settings.Advertised;
+
+    /// <summary>The node's certificates; null without TLS.</summary>
+    internal TlsFiles? Tls => _settings.Common.Tls;
 
     /// <summary>The direct path to the store for clients in this process; null on a node without a store.</summary>
     internal InProcessKvService? LocalStore { get; private set; }
@@ -151,7 +153,7 @@ internal sealed class ClientPorts : IAsyncDisposable
         // A certificate names the host that clients use, which may not be the one on which the port listens.
         string[] own = [];
         if (actors.Node.KeepsData)
-            own = _settings.Common.Tls is null ? [PdAddress] : [Advertised.Pd, PdAddress];
+            own = Tls is null ? [PdAddress] : [Advertised.Pd, PdAddress];
         var waiting = Stopwatch.StartNew();
         while (true)
         {

@@ -52,7 +52,7 @@ internal sealed class GrpcServer : IAsyncDisposable
     /// <param name="hostKey">The name of the setting for the host, for error messages.</param>
     /// <param name="portKey">The name of the setting for the port.</param>
     /// <exception cref="Akka.Configuration.ConfigurationException">The host or port doesn't exist.</exception>
-    /// <exception cref="IOException">The port or the certificates cannot be used.</exception>
+    /// <exception cref="IOException">The port cannot be used.</exception>
     public static async Task<GrpcServer> StartAsync(
         GrpcSettings settings,
         IReadOnlyCollection<GrpcService> services,
@@ -71,7 +71,7 @@ internal sealed class GrpcServer : IAsyncDisposable
             .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None);
         builder.WebHost.ConfigureKestrel(kestrel => Limit(kestrel.Limits, settings));
         ListenOptions? endpoint = null;
-        var configure = settings.Tls is { } tls ? WebServer.WithTls(tls, settings.Access, report) : Cleartext(builder);
+        var configure = settings.Tls is { } tls ? WebServer.WithTls(tls, settings.Access) : Cleartext(builder);
         builder.Listen(settings.Host, settings.Port, hostKey, portKey, options =>
         {
             endpoint = options;

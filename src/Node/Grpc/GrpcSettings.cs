@@ -20,7 +20,7 @@ internal sealed record GrpcSettings(string Host, int Port)
     public TimeSpan KeepAliveTime { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>The certificates of the port; null for plaintext.</summary>
-    public TlsSettings? Tls { get; init; }
+    public TlsFiles? Tls { get; init; }
 
     /// <summary>Keeps other web sites from the port's HTTP endpoints.</summary>
     internal CrossSiteGuard Browsers { get; init; } = new([]);

@@ -22,6 +22,11 @@ internal static class ClientTls
                 KeyFile = server.KeyFile,
             };
 
+    /// <summary>Returns the TLS settings of a client in the node's process, which shares its certificates.</summary>
+    /// <returns>Null if the node has no TLS.</returns>
+    public static TikvTlsOptions? ForClients(this TlsFiles? node) =>
+        node is null ? null : new TikvTlsOptions { ForHandshake = node.ForClientHandshake };
+
     /// <summary>
     /// Returns an HTTP handler's callback that opens connections with the current contents of a client's files.
     /// </summary>

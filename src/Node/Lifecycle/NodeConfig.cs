@@ -4,8 +4,10 @@ using Akka.Serialization;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Actors.Serialization;
+using TiKvActors.Actors.Tls;
 using TiKvActors.Node.Access;
 using TiKvActors.Node.Grpc;
+using TiKvActors.Node.Web;
 
 namespace TiKvActors.Node.Lifecycle;
 
@@ -24,6 +26,7 @@ internal sealed record NodeConfig(Config Hocon, IReadOnlyList<Setup> Setups, Cli
     /// <exception cref="ConfigurationException">
     /// A setting is out of range, or a port would have no TLS where it needs it.
     /// </exception>
+    /// <exception cref="IOException">The certificates cannot be read.</exception>
     public static async Task<NodeConfig> CreateAsync(Config config, IEnumerable<Setup> setups)
     {
         try
@@ -41,13 +44,19 @@ internal sealed record NodeConfig(Config Hocon, IReadOnlyList<Setup> Setups, Cli
         if (setups.OfType<SerializationSetup>().Count() > 1)
             throw new ConfigurationException(OneSerializationSetup);
         var grpc = ClientPortSettings.From(config);
-        if (grpc.Common.Tls is { } tls)
+        if (grpc.Tls is { } settings)
         {
             config = _withTls.WithFallback(config);
             // The actor port opens before the node's access control starts.
             var directory = config.GetString("tikv.data-directory", "");
             var policy = directory.Length > 0 ? new PolicyFile(directory).Read() : null;
-            setups = setups.Concat(tls.ForActors(policy is { RequiresServerAuth: true }));
+            var files = new TlsFiles(settings, grpc.PublicHosts, TimeProvider.System);
+            var tls = new ActorTls(files.ReloadIfChanged)
+            {
+                RequiresServerAuth = policy is { RequiresServerAuth: true },
+            };
+            setups = [.. setups, tls, tls.ForAkka];
+            grpc = grpc with { Common = grpc.Common with { Tls = files } };
         }
         else if (grpc.Enabled)
             PortSecurity.CheckPlaintext(config, grpc.Common.Host, "the client ports (tikv.grpc)");

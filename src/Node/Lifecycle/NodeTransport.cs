@@ -45,15 +45,21 @@ internal sealed class NodeTransport(
         ClientPortSettings settings,
         Func<ClientPorts?> ports,
         Func<CancellationToken, Task>? waitForStartup = null
-    ) =>
-        new(
+    )
+    {
+        var ofNode = new TikvTlsOptions
+        {
+            ForHandshake = () => ports()?.Tls?.ForClientHandshake() ?? throw Unavailable("the node is still starting"),
+        };
+        return new(
             options with
             {
                 Endpoints = Placeholder,
-                Tls = options.Tls ?? settings.Common.Tls.ForClients(),
+                Tls = options.Tls ?? (settings.Tls is null ? null : ofNode),
             },
             given => new NodeTransport(given, ports, waitForStartup)
         );
+    }
 
     public Task WaitForStartupAsync(CancellationToken cancellation) =>
         waitForStartup?.Invoke(cancellation) ?? Task.CompletedTask;

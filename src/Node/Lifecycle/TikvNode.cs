@@ -75,7 +75,7 @@ internal sealed class TikvNode : IAsyncDisposable
     public NodeAccessControl Access { get; }
 
     /// <summary>The certificates of all ports; null without TLS.</summary>
-    public TlsSettings? Tls => _config.Ports.Common.Tls;
+    public TlsFiles? Tls => _config.Ports.Common.Tls;
 
     /// <summary>
     /// Completes when the node has stopped permanently: after <see cref="StopAsync"/>, or because an administrator has

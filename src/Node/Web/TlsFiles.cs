@@ -8,29 +8,28 @@ using TiKvActors.Protocol.Common;
 namespace TiKvActors.Node.Web;
 
 /// <summary>
-/// Reads the certificates for TLS handshakes from files that may be replaced while the server runs. Thread-safe.
+/// Reads a node's certificates from files that may be replaced while it runs, and keeps the former ones while the new
+/// ones wouldn't work. All ports and clients of a node share one instance, because a second one might never have seen
+/// the working files. Thread-safe.
 /// </summary>
 internal sealed class TlsFiles
 {
-    private const string ClientAuthOid = "1.3.6.1.5.5.7.3.2";
     private static readonly TimeSpan _readInterval = TimeSpan.FromSeconds(1);
 
     private readonly TlsSettings _settings;
-    private readonly Action<string, Exception?> _report;
+    private readonly IReadOnlyList<string> _hosts;
     private readonly TimeProvider _time;
     private readonly Lock _lock = new();
     private Contents? _contents;
     private NodeCertificates _loaded;
     private long _readAt;
 
-    /// <param name="report">
-    /// Called, on any thread, when changed files cannot be used. The former certificates stay in use.
-    /// </param>
+    /// <param name="hosts">The names by which others reach the node.</param>
     /// <exception cref="IOException">The files cannot be used.</exception>
-    public TlsFiles(TlsSettings settings, Action<string, Exception?> report, TimeProvider time)
+    public TlsFiles(TlsSettings settings, IReadOnlyList<string> hosts, TimeProvider time)
     {
         _settings = settings;
-        _report = report;
+        _hosts = hosts;
         _time = time;
         try
         {
@@ -75,6 +74,19 @@ internal sealed class TlsFiles
         };
     }
 
+    /// <summary>Returns the options of one handshake of a client that uses the node's certificate as its own.</summary>
+    public SslClientAuthenticationOptions ForClientHandshake()
+    {
+        var loaded = ReloadIfChanged();
+        var policy = loaded.ClientPolicy?.Clone();
+        policy?.ApplicationPolicy.Add(new Oid(PeerCertificate.ForServers));
+        return new SslClientAuthenticationOptions
+        {
+            CertificateChainPolicy = policy,
+            ClientCertificateContext = loaded.Own,
+        };
+    }
+
     /// <summary>Returns the certificates in effect. The result is the same object until the files change.</summary>
     public NodeCertificates ReloadIfChanged()
     {
@@ -87,22 +99,35 @@ internal sealed class TlsFiles
             {
                 var contents = Read(_settings);
                 if (contents != _contents)
-                    _loaded = Load(contents);
+                    _loaded = LoadUpdate(contents);
                 _contents = contents;
             }
             catch (Exception e) when (IsFileError(e))
             {
+                // The next read tries again, because the same files may become valid.
                 _contents = null;
-                var problem = $"{Describe(_settings, e)}; the former certificates stay in use";
+                var problem = $"{Describe(_settings, e)}; the former certificates stay in use until the node restarts";
                 if (problem != _loaded.RenewalProblem)
-                {
                     _loaded = _loaded with { RenewalProblem = problem };
-                    _report(problem, e);
-                }
             }
 
             return _loaded;
         }
+    }
+
+    /// <summary>Accepts a defect that the present files have too, or the node could never renew them.</summary>
+    private NodeCertificates LoadUpdate(Contents contents)
+    {
+        var update = Load(contents);
+        var now = _time.GetUtcNow();
+        return DefectsOf(update).Except(DefectsOf(_loaded)).FirstOrDefault() is { } defect
+            ? throw new CryptographicException($"the certificate {defect}")
+            : update;
+
+        IEnumerable<string> DefectsOf(NodeCertificates node) =>
+            CertificateDefects
+                .Of(node.Own.TargetCertificate, _hosts, needsUsages: true, now)
+                .Concat(CertificateDefects.OfChain(node, now));
     }
 
     private static Contents Read(TlsSettings settings) =>
@@ -115,15 +140,9 @@ internal sealed class TlsFiles
     private static NodeCertificates Load(Contents contents)
     {
         var certificate = PemCertificate.WithKey(contents.Certificate, contents.Key);
-        var context = SslStreamCertificateContext.Create(certificate, ChainOf(contents), offline: true);
+        var chain = PemCertificate.ReadAll(contents.Certificate);
+        var context = SslStreamCertificateContext.Create(certificate, chain, offline: true);
         return new NodeCertificates(context, contents.ClientCa is { } pem ? ClientPolicy(pem) : null);
-    }
-
-    private static X509Certificate2Collection ChainOf(Contents contents)
-    {
-        var chain = new X509Certificate2Collection();
-        chain.ImportFromPem(contents.Certificate);
-        return chain;
     }
 
     private static X509ChainPolicy ClientPolicy(string pem)
@@ -134,11 +153,9 @@ internal sealed class TlsFiles
             RevocationMode = X509RevocationMode.NoCheck,
             DisableCertificateDownloads = true,
         };
-        policy.CustomTrustStore.ImportFromPem(pem);
-        policy.ApplicationPolicy.Add(new Oid(ClientAuthOid));
-        return policy.CustomTrustStore.Count > 0
-            ? policy
-            : throw new CryptographicException("the CA file contains no certificate");
+        policy.CustomTrustStore.AddRange(PemCertificate.ReadAll(pem));
+        policy.ApplicationPolicy.Add(new Oid(PeerCertificate.ForClients));
+        return policy;
     }
 
     private static bool IsFileError(Exception e) =>

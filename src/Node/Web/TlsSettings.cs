@@ -1,6 +1,4 @@
-using Akka.Actor.Setup;
 using Akka.Configuration;
-using TiKvActors.Actors.Tls;
 
 namespace TiKvActors.Node.Web;
 
@@ -12,16 +10,6 @@ namespace TiKvActors.Node.Web;
 /// </param>
 internal sealed record TlsSettings(string CertificateFile, string KeyFile, string? ClientCaFile)
 {
-    /// <summary>Returns the setups that make an actor system use the files for its actor protocol, too.</summary>
-    /// <exception cref="IOException">The files cannot be used.</exception>
-    public IReadOnlyList<Setup> ForActors(bool requiresServerAuth)
-    {
-        // No log exists yet. The node reports a RenewalProblem among its warnings instead.
-        var files = new TlsFiles(this, report: (_, _) => { }, TimeProvider.System);
-        var tls = new ActorTls(files.ReloadIfChanged) { RequiresServerAuth = requiresServerAuth };
-        return [tls, tls.ForAkka];
-    }
-
     private static readonly string[] _keys = ["certificate-file", "key-file", "ca-file"];
 
     /// <summary>Reads <c>tikv.tls</c>, which secures all ports of a node.</summary>

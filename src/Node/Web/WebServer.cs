@@ -40,17 +40,8 @@ internal static class WebServer
     /// decide.
     /// </summary>
     /// <param name="access">Is told of the clients' certificates; null if the port checks no access.</param>
-    /// <param name="report">
-    /// Called, on any thread, when changed files cannot be used. The former certificates stay in use.
-    /// </param>
-    /// <exception cref="IOException">The files cannot be used.</exception>
-    public static Action<ListenOptions> WithTls(
-        TlsSettings settings,
-        NodeAccessControl? access,
-        Action<string, Exception?> report
-    )
+    public static Action<ListenOptions> WithTls(TlsFiles files, NodeAccessControl? access)
     {
-        var files = new TlsFiles(settings, report, TimeProvider.System);
         return options =>
         {
             options.Protocols = HttpProtocols.Http1AndHttp2;

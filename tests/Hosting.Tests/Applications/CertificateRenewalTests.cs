@@ -7,8 +7,10 @@ using Akka.Remote;
 using Akka.Remote.Transport.DotNetty;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using TiKvActors.Actors.Nodes;
 using TiKvActors.Client;
 using TiKvActors.Client.Admin;
+using TiKvActors.Node.Lifecycle;
 
 namespace TiKvActors.Hosting.Tests.Applications;
 
@@ -66,11 +68,52 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Node_keeps_its_working_files_after_a_bad_update_and_says_why()
+    {
+        var elsewhere = CertificateAuthority.Create("Elsewhere");
+        var user = Issue(_root, "client") with { CaFile = _files.File("client-ca.pem") };
+        File.WriteAllText(user.CaFile, _root.Pem);
+        var log = Inbox.Create(_first.System);
+        _first.System.EventStream.Subscribe(log.Receiver, typeof(global::Akka.Event.Warning));
+        (string Reason, Action Update)[] updates =
+        [
+            ("has expired", () => Write(_root, _root.Certificate("first", ["127.0.0.1"], firstDay: -2, lastDay: -1))),
+            ("is not valid before", () => Write(_root, _root.Certificate("first", ["127.0.0.1"], 1, lastDay: 2))),
+            ("is not trusted by the CA file", () => Issue(elsewhere, "first")),
+            ("is not for its host 127.0.0.1", () => Write(_root, _root.Certificate("first", ["other"]))),
+            ("is not trusted by the CA file", () => Trust(elsewhere)),
+        ];
+
+        foreach (var (reason, update) in updates)
+        {
+            update();
+
+            await Task.Run(() => log.ReceiveWhere(w => $"{w}".Contains(reason), TestApplication.Timeout));
+            await using var client = await ConnectAsync(user, TestApplication.Timeout);
+            await client.Raw.PutAsync("key", reason);
+            Assert.Contains(reason, $"{(await client.Admin.Monitoring.GetReportAsync()).Findings}");
+            await using var own = new TikvClient(
+                $"127.0.0.1:{Ports.Pd + _application.PortOffset}",
+                new TikvClientOptions { Tls = _first.Node.Tls.ForClients() }
+            );
+            Assert.Equal(reason, await own.Raw.GetStringAsync("key"));
+            using var outsider = await ConnectOutsiderAsync(_root.Certificate("outsider", ["127.0.0.1"]));
+
+            Trust(_root);
+            Issue(_root, "first");
+            await Eventually.TrueAsync(() => !Tikv.Get(_first.System).CertificateWarnings.Any(), "the files load");
+        }
+
+        // This client opens its first connection while the files are bad.
+        Trust(elsewhere);
+        Assert.NotNull(await _first.Client.Raw.GetStringAsync("key"));
+    }
+
+    [Fact]
     public async Task Client_leaves_a_node_whose_certificate_has_expired()
     {
         Issue(_root, "first", _shortLife);
 
-        // Each port reads the files on its own, at most once a second.
         await Eventually.TrueAsync(StoreShowsShortLivedCertificateAsync, "the store's port reads the files");
         await using var client = await ConnectAsync(Issue(_root, "client"));
         await client.Raw.PutAsync("key", "value");
@@ -97,12 +140,7 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
     [Fact]
     public async Task Nodes_of_different_intermediates_connect_and_change_their_root_without_a_restart()
     {
-        var second = await StartAsync(Issue(_root.Intermediate("New"), "second"), node =>
-        {
-            node.Roles = [TikvRoles.Client];
-            node.Port = 0;
-            node.Join = [Address];
-        });
+        var second = await StartAsync(Issue(_root.Intermediate("New"), "second"), JoinAsClient);
         await second.Client.Raw.PutAsync("key", "value");
         using var thief = await ConnectOutsiderAsync(_root.Certificate("stolen", ["127.0.0.1"]));
         var disconnections = Task.WhenAll(DisconnectionOf(thief), DisconnectionOf(second.System));
@@ -135,9 +173,9 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
         await access.GrantAsync(new UserGrant("root", Privilege.Admin));
         await access.GrantAsync(new UserGrant("app", Privilege.Read, "DEFAULT"));
 
-        Issue(_root, "first", hasUsages: false);
-        await IsRefusedAsync($"would cut off {Address}");
-        Issue(_root, "first");
+        var second = await StartAsync(Issue(_root, "second", hasUsages: false), JoinAsClient);
+        await IsRefusedAsync($"would cut off {Tikv.Get(second.System).Address}");
+        Issue(_root, "second");
         await IsRefusedAsync("would lock you out");
         await access.SetEnabledAsync(true);
 
@@ -208,10 +246,17 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
         return end <= DateTime.Now + _shortLife;
     }
 
-    private Task<TikvClient> ConnectAsync(TikvTlsOptions tls) =>
+    private void JoinAsClient(TikvNodeOptions node)
+    {
+        node.Roles = [TikvRoles.Client];
+        node.Port = 0;
+        node.Join = [Address];
+    }
+
+    private Task<TikvClient> ConnectAsync(TikvTlsOptions tls, TimeSpan? timeout = null) =>
         TikvClient.ConnectAsync(
             $"127.0.0.1:{2379 + _application.PortOffset}",
-            new TikvClientOptions { Tls = tls, CallTimeout = TimeSpan.FromSeconds(4) }
+            new TikvClientOptions { Tls = tls, CallTimeout = timeout ?? TimeSpan.FromSeconds(4) }
         );
 
     private async Task<ActorSystem> ConnectOutsiderAsync(X509Certificate2 certificate)
@@ -266,6 +311,12 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
             lastDay: life?.TotalDays ?? 1,
             hasUsages: hasUsages
         );
+        return Write(signer, certificate);
+    }
+
+    private TikvTlsOptions Write(CertificateAuthority signer, X509Certificate2 certificate)
+    {
+        var name = certificate.GetNameInfo(X509NameType.SimpleName, forIssuer: false);
         using var key = certificate.GetECDsaPrivateKey()!;
         var tls = new TikvTlsOptions
         {

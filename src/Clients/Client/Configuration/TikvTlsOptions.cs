@@ -1,3 +1,4 @@
+using System.Net.Security;
 using TiKvActors.Client.Configuration;
 
 namespace TiKvActors.Client;
@@ -20,4 +21,7 @@ public sealed record TikvTlsOptions : IBindableOptions
 
     /// <summary>The file with the private key of <see cref="CertificateFile"/>.</summary>
     public string? KeyFile { get; set; }
+
+    /// <summary>Returns the options of one handshake. A node's own clients use this instead of files.</summary>
+    internal Func<SslClientAuthenticationOptions>? ForHandshake { get; init; }
 }

@@ -88,9 +88,7 @@ internal sealed class ClientCertificates : IDisposable
             TrustMode = X509ChainTrustMode.CustomRootTrust,
             RevocationMode = X509RevocationMode.NoCheck,
         };
-        policy.CustomTrustStore.ImportFromPem(text);
-        if (policy.CustomTrustStore.Count == 0)
-            throw new CryptographicException("it contains no certificate in PEM format");
+        policy.CustomTrustStore.AddRange(PemCertificate.ReadAll(text));
         _policy = policy;
         _caText = text;
     }
@@ -103,10 +101,12 @@ internal sealed class ClientCertificates : IDisposable
         if (texts == _ownTexts)
             return;
         var own = PemCertificate.WithKey(texts.Certificate, texts.Key);
+        var now = DateTimeOffset.UtcNow;
+        var isFormerValid = _own is not null && PemCertificate.CheckValidity(_own.TargetCertificate, now) is null;
+        if (isFormerValid && PemCertificate.CheckValidity(own, now) is { } defect)
+            throw new CryptographicException($"the certificate {defect}");
         // A server may know only the root, so the client sends the intermediate certificates in its file.
-        var chain = new X509Certificate2Collection();
-        chain.ImportFromPem(texts.Certificate);
-        _own = SslStreamCertificateContext.Create(own, chain, offline: true);
+        _own = SslStreamCertificateContext.Create(own, PemCertificate.ReadAll(texts.Certificate), offline: true);
         _ownTexts = texts;
     }
 

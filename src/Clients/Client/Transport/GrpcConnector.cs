@@ -23,7 +23,7 @@ internal sealed class GrpcConnector(TikvClientOptions options) : IDisposable
     private static readonly TimeSpan _keepAliveDelay = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan _keepAliveTimeout = TimeSpan.FromSeconds(3);
 
-    private readonly ClientCertificates? _certificates = options.Tls is { } tls ? new(tls) : null;
+    private readonly ClientCertificates? _certificates = options.Tls is { ForHandshake: null } tls ? new(tls) : null;
 
     private bool UsesTls => options.Tls is not null;
 
@@ -56,7 +56,7 @@ internal sealed class GrpcConnector(TikvClientOptions options) : IDisposable
     )
     {
         connected(null);
-        var tls = _certificates?.ForHandshake();
+        var tls = options.Tls?.ForHandshake?.Invoke() ?? _certificates?.ForHandshake();
         var stream = await ConnectAsync(context.DnsEndPoint, cancellation).ConfigureAwait(false);
         connected(stream);
         if (tls is null)

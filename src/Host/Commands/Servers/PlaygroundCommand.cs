@@ -162,7 +162,7 @@ internal static class PlaygroundCommand
                 };
                 if (
                     layout is not null
-                    && (options.CreatesCertificates || PlaygroundAddress.GrpcOf(1, options).Common.Tls is not null)
+                    && (options.CreatesCertificates || PlaygroundAddress.GrpcOf(1, options).Tls is not null)
                 )
                     throw new CommandException(
                         ExitCode.BadUsage,
