@@ -31,7 +31,7 @@ internal static class ClusterDiagnosis
             NodeMismatchChecks.Timestamps(report.Timeline?.Lead ?? 0),
             NodeMismatchChecks.Versions(answered, report.PdError.Length == 0 ? report.Cluster?.Versions : null),
             .. NodeMismatchChecks.Settings(answered),
-            NodeMismatchChecks.Certificates(report.Limits?.AwaitedNodes ?? []),
+            NodeMismatchChecks.Certificates(answered, report.Limits),
             .. BackupChecks.Run(report),
         ];
         report.Findings.AddRange(findings.OfType<Finding>().OrderByDescending(f => f.Severity));

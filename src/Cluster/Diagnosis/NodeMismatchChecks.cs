@@ -8,6 +8,7 @@ namespace TiKvActors.Cluster.Diagnosis;
 internal static class NodeMismatchChecks
 {
     private const int MaxOffsetMillis = 1000;
+    private const string FirstRelease = "1.0.0-rc.1";
 
     /// <summary>
     /// The settings on which leases and timestamps rely. A node assumes that the other nodes have the same values.
@@ -88,16 +89,30 @@ internal static class NodeMismatchChecks
             );
     }
 
-    public static Finding? Certificates(IReadOnlyList<string> awaitedNodes) =>
-        awaitedNodes.Count == 0
-            ? null
-            : Warning(
+    /// <summary>Reports nodes that take a certificate without usages for a node's, despite access control.</summary>
+    public static Finding? Certificates(IEnumerable<NodeReport> nodes, GetAccessResponse? access)
+    {
+        if (access?.AwaitedNodes is [_, ..] awaited)
+            return Warning(
                 CheckNames.Nodes,
-                "any certificate without extendedKeyUsage bypasses access control, "
-                    + $"because PD has not seen one with serverAuth on {List(awaitedNodes)}",
+                "any certificate without extendedKeyUsage bypasses access control, and can become an administrator, "
+                    + $"because PD has not seen one with serverAuth on {List(awaited)}",
                 "run these nodes with this release, and with certificates for serverAuth and clientAuth. "
                     + "First renew those of TiDB and actor clients (docs/operating/access.md#nodes-are-trusted)"
             );
+        var downgraded = nodes.Where(IgnoresUsages).ToList();
+        return access?.Policy is not { IsEnabled: true } || downgraded.Count == 0
+            ? null
+            : Warning(
+                CheckNames.Nodes,
+                $"any certificate without extendedKeyUsage can become an administrator on {Nodes(downgraded)}, "
+                    + $"because release {FirstRelease} takes it for a node's",
+                "upgrade again. Then check the grants with tkv ctl user list (docs/operating/upgrades.md#downgrade)"
+            );
+    }
+
+    /// <summary>A published program's version also has its commit, after a plus sign.</summary>
+    public static bool IgnoresUsages(NodeReport node) => node.Version.Split('+')[0] == FirstRelease;
 
     /// <summary>
     /// Compares the settings of the nodes that keep data. Applications that only use the cluster have their own.

@@ -379,6 +379,21 @@ public class ClusterDiagnosisTests
         );
     }
 
+    [Theory]
+    [InlineData("1.0.0-rc.1", true, true)]
+    [InlineData("1.0.0-rc.1+a0eda00e", true, true)]
+    [InlineData("1.0.0-rc.1", false, false)]
+    [InlineData("1.0.0-rc.10", true, false)]
+    public void Release_that_undoes_access_control_is_named(string release, bool isEnabled, bool isNamed)
+    {
+        _report.Limits = new() { Policy = new() { IsEnabled = isEnabled } };
+        _report.Nodes[1].Version = release;
+
+        var finding = Diagnose().SingleOrDefault(f => f.Problem.Contains("administrator on node n2"));
+
+        Assert.Equal(isNamed ? Severity.Warning : null, finding?.Severity);
+    }
+
     [Fact]
     public void Other_warning_of_PD_is_passed_on()
     {

@@ -7,7 +7,7 @@ namespace TiKvActors.Host.Commands.Monitoring;
 /// <summary>Checks that this machine reaches the addresses that the nodes advertise. No node can know that.</summary>
 internal static class ClientPortCheck
 {
-    public static async Task AddFindingAsync(ClusterReport report, AdminApi admin, CancellationToken cancellation)
+    public static async Task<Finding?> RunAsync(ClusterReport report, AdminApi admin, CancellationToken cancellation)
     {
         // Nodes that are out of service have their own finding.
         var ports = report
@@ -20,7 +20,7 @@ internal static class ClientPortCheck
             .Where(port => port.Error is not null)
             .ToList();
         if (failed.Count == 0)
-            return;
+            return null;
 
         var nodes = FindingText.Nodes([.. failed.Select(port => port.Node).Distinct()]);
         var addresses = FindingText.List(failed.Select(port => port.Address));
@@ -29,8 +29,7 @@ internal static class ClientPortCheck
             $"clients on this machine cannot reach {nodes} at {addresses}",
             "open these ports in the firewall, or correct tikv.grpc.advertised-host and the advertised ports"
         );
-        var position = report.Findings.Count(other => other.Severity >= finding.Severity);
-        report.Findings.Insert(position, finding.Quoting(failed.Select(port => port.Error!)));
+        return finding.Quoting(failed.Select(port => port.Error!));
     }
 
     private static IEnumerable<string> AddressesOf(NodeReport node, ClusterReport report)

@@ -1,4 +1,6 @@
 using System.CommandLine;
+using TiKvActors.Client.Admin;
+using TiKvActors.Cluster.Diagnosis;
 using TiKvActors.Host.Bundles;
 using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Terminal;
@@ -42,7 +44,8 @@ internal static class DiagnoseCommand
                 var output = common.Output(parsed);
                 var parts = file is null ? new NodeReportRequest { WithSettings = true } : SupportBundle.Parts;
                 var report = await tikv.Admin.Monitoring.GetReportAsync(parts, cancellation);
-                await ClientPortCheck.AddFindingAsync(report, tikv.Admin, cancellation);
+                Add(report, await ClientPortCheck.RunAsync(report, tikv.Admin, cancellation));
+                Add(report, await CheckOldReporterAsync(report, tikv.Admin, cancellation));
                 if (output.Json)
                     output.JsonLine(json => FindingPrinter.Write(json, report));
                 else
@@ -61,5 +64,27 @@ internal static class DiagnoseCommand
             }
         );
         return command;
+    }
+
+    /// <summary>
+    /// Repeats the check of certificates if a node of 1.0.0-rc.1 may have written the report. Such a node neither warns
+    /// of itself, nor says whether access control is on.
+    /// </summary>
+    internal static async Task<Finding?> CheckOldReporterAsync(
+        ClusterReport report,
+        AdminApi admin,
+        CancellationToken cancellation
+    )
+    {
+        if (report.Limits?.Policy is not { IsEnabled: false } || !report.Nodes.Any(NodeMismatchChecks.IgnoresUsages))
+            return null;
+        var access = await admin.Access.GetAsync(cancellation);
+        return NodeMismatchChecks.Certificates(report.Nodes, new() { Policy = new() { IsEnabled = access.IsEnabled } });
+    }
+
+    private static void Add(ClusterReport report, Finding? finding)
+    {
+        if (finding is not null)
+            report.Findings.Insert(report.Findings.Count(other => other.Severity >= finding.Severity), finding);
     }
 }

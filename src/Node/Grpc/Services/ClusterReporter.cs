@@ -98,7 +98,11 @@ internal sealed class ClusterReporter(ActorBridge actors, TimeProvider clock)
             );
             report.Limits = new()
             {
-                Policy = new() { Limits = { pd.Access.Policy?.Limits ?? [] } },
+                Policy = new()
+                {
+                    IsEnabled = pd.Access.Policy?.IsEnabled ?? false,
+                    Limits = { pd.Access.Policy?.Limits ?? [] },
+                },
                 Sizes = { pd.Access.Sizes },
                 AwaitedNodes = { pd.Access.AwaitedNodes },
             };
