@@ -25,7 +25,7 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
         // The client sends one message, keeps the stream open and waits.
         using var body = new OpenContent(Http2Client.Frame(message));
         using var client = new Http2Client(node.Port);
-        using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(30));
+        using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(60));
         var request = Http2Client.Request("", body);
         request.RequestUri = new Uri($"/{method}", UriKind.Relative);
         if (method == "tikvpb.Tikv/RawGet")

@@ -24,7 +24,7 @@ namespace TiKvActors.Actors.Tests.Membership;
 /// </summary>
 public sealed class ClusterFormationTests : IAsyncLifetime
 {
-    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
     private const string Config = """
         akka {

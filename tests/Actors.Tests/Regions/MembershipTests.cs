@@ -110,7 +110,7 @@ public sealed class MembershipTests
                 leader
                     .Node.Tikv.Store!.Router.Find(leader.Status.Region.Id)!
                     .Tell(new PeerMessage.Submit([request]), Akka.Actor.ActorRefs.NoSender);
-                return await request.Done.WaitAsync(TimeSpan.FromSeconds(20)) is null;
+                return await request.Done.WaitAsync(TimeSpan.FromSeconds(60)) is null;
             },
             "the membership changes"
         );

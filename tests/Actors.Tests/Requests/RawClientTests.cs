@@ -15,6 +15,7 @@ public sealed class RawClientTests
     /// the followers' disks. Until it is committed, reads return the old value.
     /// </summary>
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Undetermined_swap_may_take_effect_after_a_read_that_did_not_show_it()
     {
         await using var cluster = await TestCluster.StartAsync();

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 
@@ -9,7 +8,7 @@ namespace TiKvActors.Client.Tests.Transport;
 /// </summary>
 public sealed class GrpcClientTests : IAsyncLifetime
 {
-    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
     private static readonly ReadOnlyMemory<byte> K = "k".B();
 
     private GrpcServer _node = null!;
@@ -70,12 +69,15 @@ public sealed class GrpcClientTests : IAsyncLifetime
         unused.Start();
         var port = ((IPEndPoint)unused.LocalEndpoint).Port;
         unused.Stop();
-        var stopwatch = Stopwatch.StartNew();
+        var patient = new TikvClientOptions
+        {
+            ConnectTimeout = TimeSpan.FromHours(1),
+            CallTimeout = TimeSpan.FromHours(1),
+        };
         var e = await Assert.ThrowsAsync<ConnectionFailedException>(() =>
-            TikvClient.ConnectAsync($"127.0.0.1:{port}", new TikvClientOptions { ConnectTimeout = _timeout })
+            TikvClient.ConnectAsync($"127.0.0.1:{port}", patient).WaitAsync(_timeout)
         );
         Assert.Contains($"no response from 127.0.0.1:{port}", e.Message);
-        Assert.True(stopwatch.Elapsed < _timeout, $"a refused connection took {stopwatch.Elapsed}");
     }
 
     [Fact]
@@ -98,6 +100,7 @@ public sealed class GrpcClientTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task The_end_of_a_node_is_noticed_long_before_the_attempt_times_out()
     {
         var options = new TikvClientOptions

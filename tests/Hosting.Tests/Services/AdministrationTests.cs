@@ -86,7 +86,7 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
 
     /// <summary>TiKV's clients wait no longer than three seconds for PD.</summary>
     [Fact]
-    public async Task PD_splits_regions_at_many_keys_within_three_seconds()
+    public async Task PD_splits_a_region_at_many_keys_with_one_command()
     {
         await ServiceOf(_node).Node.Ports!.Serving.WaitAsync(_timeout);
         using var channel = Connect(_node);
@@ -100,10 +100,20 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
             .Select(i => RegionKeys.FromTxnKey(ByteString.CopyFromUtf8($"x\0\0\0{i:D4}")))
             .ToList();
         var request = new SplitRegionsRequest { Header = header, SplitKeys = { keys.Append(keys[0]) } };
-        var split = await client.SplitRegionsAsync(request, deadline: DateTime.UtcNow.AddSeconds(3));
+        var split = await client.SplitRegionsAsync(request, deadline: DateTime.UtcNow + _timeout);
         Assert.Equal((100ul, keys.Count), (split.FinishedPercentage, split.RegionsId.Distinct().Count()));
         var last = await client.GetRegionAsync(new GetRegionRequest { Header = header, RegionKey = keys[^1] });
         Assert.Equal((keys[^1], split.RegionsId[^1]), (last.Region.StartKey, last.Region.Id));
+        // Clients wait only three seconds. With a command for each key, the regions would have different versions.
+        var regions = await client.ScanRegionsAsync(
+            new ScanRegionsRequest
+            {
+                Header = header,
+                StartKey = keys[0],
+                Limit = keys.Count,
+            }
+        );
+        Assert.Single(regions.Regions.DistinctBy(found => found.Region_.RegionEpoch.Version));
     }
 
     [Fact]

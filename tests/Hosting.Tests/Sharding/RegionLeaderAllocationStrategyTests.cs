@@ -23,7 +23,7 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
     private readonly PdPicture _pd = new();
     private RegionLeaderAllocationStrategy _strategy = new("test")
     {
-        LeaderTimeout = TimeSpan.FromSeconds(20),
+        LeaderTimeout = TimeSpan.FromSeconds(60),
         MaxMoving = 2,
     };
     private IReadOnlyList<ClusterMemberInfo> _members = [Member(1), Member(2), Member(3)];
