@@ -13,6 +13,7 @@ public class PlaygroundProcess(
     public const string NoSchedulers = "--set tikv.pd.schedulers=[]";
 
     private readonly List<TikvClient> _clients = [];
+    private int _keyspaces;
 
     public int PortOffset { get; } = portOffset;
 
@@ -57,7 +58,8 @@ public class PlaygroundProcess(
 
     public async Task<(string Name, TikvClient Client)> CreateKeyspaceAsync()
     {
-        var keyspace = await Client.Admin.Keyspaces.CreateAsync($"space{_clients.Count}");
+        // A creation that fails may still have taken its name.
+        var keyspace = await Client.Admin.Keyspaces.CreateAsync($"space{Interlocked.Increment(ref _keyspaces)}");
         return (keyspace.Name, await OpenAsync(keyspace.Name));
     }
 
