@@ -214,7 +214,7 @@ internal sealed class PdState
         On<CheckRegionsRequest, CheckRegionsResponse>(inspector.Check);
         On<ExplainRegionRequest, ExplainRegionResponse>(explainer.Explain);
 
-        _access = new AccessTable(_cluster, _keyspaces, Regions, _versions, config.SplitsKeyspaces);
+        _access = new AccessTable(_cluster, _keyspaces, Regions, _versions, _imports, config.SplitsKeyspaces);
         On<GetAccessRequest, GetAccessResponse>(_access.Get, Needs.Serving);
         On<RestoreAccessRequest, GetAccessResponse>(_access.Restore, Needs.ClusterId);
         On<ChangeAccessRequest, ChangeAccessResponse>(_access.Update);

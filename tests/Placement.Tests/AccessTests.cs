@@ -104,10 +104,50 @@ public sealed class AccessTests
 
         Assert.Null(Change(new() { Restore = saved, RequestedBy = "bob" }));
         Assert.Null(Change(new() { Restore = saved, RequestedBy = "bob" }));
-        Assert.Contains("has grants already", Change(new() { Restore = saved, RequestedBy = "ada" }));
+        Assert.Contains("has other grants", Change(new() { Restore = saved, RequestedBy = "ada" }));
 
         Assert.Equal([GrantOf("ada", Privilege.Admin), GrantOf("bob", Privilege.Admin)], Policy.Grants);
         Assert.True(Policy.IsEnabled);
+    }
+
+    [Theory]
+    [InlineData(ImportState.Writing, ImportState.Committed, 1)]
+    [InlineData(ImportState.Aborted, ImportState.Aborted, 0)]
+    internal void Grants_of_a_restore_come_only_with_the_commit_of_its_import(
+        ImportState before,
+        ImportState after,
+        int grants
+    )
+    {
+        var saved = new AccessPolicy { IsEnabled = true, Grants = { GrantOf("ada", Privilege.Admin) } };
+        var import = new Import { Id = 1, Ranges = { new ImportRange { Kind = KeyKind.Raw } } };
+        _pd.Ask<ImportResponse>(new BeginImportRequest { Import = import });
+        _pd.Ask<ImportResponse>(new AdvanceImportRequest { Id = 1, State = before });
+        Assert.Null(Change(new() { Restore = saved, CheckOnly = true }));
+
+        Change(new() { Restore = saved, CommitsImport = 1 });
+
+        var abort = _pd.Ask<ImportResponse>(new AdvanceImportRequest { Id = 1, State = ImportState.Aborted });
+        Assert.Equal((after, grants), (abort.Import.State, Policy.Grants.Count));
+    }
+
+    [Fact]
+    public void Restore_of_grants_never_turns_access_control_off()
+    {
+        Change(new() { Grant = GrantOf("bob", Privilege.Admin) });
+        Change(new() { Enable = true });
+
+        Assert.Null(
+            Change(
+                new()
+                {
+                    Restore = new() { Grants = { GrantOf("ada", Privilege.Monitor) } },
+                    RequestedBy = "bob",
+                }
+            )
+        );
+
+        Assert.Equal((true, 2), (Policy.IsEnabled, Policy.Grants.Count));
     }
 
     private static Grant GrantOf(string user, Privilege privilege, string keyspace = "") =>

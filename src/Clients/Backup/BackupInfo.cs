@@ -1,6 +1,7 @@
 using System.Text.Json.Serialization;
 using Google.Protobuf;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup;
@@ -72,6 +73,15 @@ public sealed class BackupInfo
 
     /// <summary>The ids of the placement rules. Empty if <see cref="Sections"/> is null.</summary>
     public IReadOnlyList<string> PlacementRules { get; init; } = [];
+
+    /// <summary>
+    /// The grants and limits that applied to the keys, without the sizes of keyspaces. Null if <see cref="Sections"/>
+    /// is, or if release 1.0.0-rc.1 has taken the backup.
+    /// </summary>
+    public AccessInfo? Access { get; init; }
+
+    /// <summary>The names of the backup schedules. Empty if <see cref="Access"/> is null.</summary>
+    public IReadOnlyList<string> Schedules { get; init; } = [];
 
     /// <summary>
     /// The ids of the restores and bulk loads that were unfinished. The backup has no keys in their ranges.

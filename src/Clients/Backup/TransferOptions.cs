@@ -132,8 +132,8 @@ public sealed record RestoreOptions : TransferOptions
     public bool WithSettings { get; init; }
 
     /// <summary>
-    /// Omits the grants from the restore of a whole cluster, so that access control stays off. A backup that was taken
-    /// with access control on needs this if the cluster has no TLS, or has grants that it doesn't enforce.
+    /// Leaves the cluster's grants and access control as they are. Without this, a restore is refused if its keys would
+    /// be open to every client, or would have other grants than in the backup.
     /// </summary>
     public bool SkipGrants { get; init; }
 

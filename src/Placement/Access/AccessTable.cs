@@ -1,3 +1,4 @@
+using TiKvActors.Placement.Backups;
 using TiKvActors.Placement.Identity;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Tables;
@@ -19,6 +20,7 @@ internal sealed class AccessTable(
     KeyspaceTable keyspaces,
     RegionTable regions,
     ClusterVersionTable versions,
+    ImportTable imports,
     bool splitsKeyspaces
 )
 {
@@ -84,7 +86,7 @@ internal sealed class AccessTable(
             Change.RemoveUser => RemoveUser(next, request.RemoveUser),
             Change.Enable => Switch(next, request.Enable),
             Change.Limit => SetLimit(next, request.Limit),
-            Change.Restore => RestoreGrants(next, request.Restore, request.RequestedBy),
+            Change.Restore => RestoreGrants(next, request),
             _ => "the request names no change",
         };
         if ((problem ?? CheckUsable(next, request.RequestedBy)) is { } reason)
@@ -100,6 +102,12 @@ internal sealed class AccessTable(
             return;
         }
 
+        if (request.CheckOnly)
+            return;
+        if (request.CommitsImport != 0)
+            imports.Commit(request.CommitsImport, call);
+        if (call.HasFailed)
+            return;
         call.Response.Policy = next;
         if (next.Equals(Current))
             return;
@@ -123,16 +131,21 @@ internal sealed class AccessTable(
             : "while access control is on, at least one user needs the grant admin";
     }
 
-    private string? RestoreGrants(AccessPolicy policy, AccessPolicy saved, string requestedBy)
+    private string? RestoreGrants(AccessPolicy policy, ChangeAccessRequest request)
     {
-        var grants = saved.Grants.ToList();
-        if (saved.IsEnabled && requestedBy.Length > 0)
-            grants.Add(new Grant { User = requestedBy, Privilege = Privilege.Admin });
-        policy.Grants.Clear();
-        if ((Add(policy, grants) ?? Switch(policy, saved.IsEnabled)) is { } reason)
-            return reason;
-        var isRetry = policy.Equals(Current);
-        return Current.Grants.Count == 0 || isRetry ? null : "the cluster has grants already";
+        var own = new Grant { User = request.RequestedBy, Privilege = Privilege.Admin };
+        var current = OthersIn(policy);
+        if (current.Count > 0 && !current.SetEquals(OthersIn(request.Restore)))
+            return "the cluster has other grants, which tkv ctl user list shows";
+        var isEnabled = policy.IsEnabled || request.Restore.IsEnabled;
+        var grants = request.Restore.Grants.Where(grant => !request.CheckOnly || grant.Keyspace.Length == 0).ToList();
+        if (isEnabled && own.User.Length > 0)
+            grants.Add(own);
+        return Add(policy, grants) ?? Switch(policy, isEnabled);
+
+        // A keyspace may have another id in this cluster.
+        HashSet<Grant> OthersIn(AccessPolicy source) =>
+            [.. source.Grants.Select(grant => new Grant(grant) { KeyspaceId = 0 }).Except([own])];
     }
 
     private string? Add(AccessPolicy policy, params IEnumerable<Grant> given)

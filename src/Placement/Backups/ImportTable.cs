@@ -113,6 +113,19 @@ internal sealed class ImportTable
             Record(changed, call);
     }
 
+    /// <summary>Commits an import as part of another call, which fails if the import was aborted.</summary>
+    public void Commit(ulong id, PdCall call)
+    {
+        if (_imports.GetValueOrDefault(id) is not { State: ImportState.Writing or ImportState.Committed } import)
+        {
+            call.FailInvalid($"import {id} is not writing");
+            return;
+        }
+
+        var committed = new Import(import) { State = ImportState.Committed, ChangedAt = call.Wall };
+        call.Events.Add(new ImportChanged { Id = id, Import = committed });
+    }
+
     public void End(EndImportRequest request, PdCall<ImportResponse> call)
     {
         if (!_imports.TryGetValue(request.Id, out var import))

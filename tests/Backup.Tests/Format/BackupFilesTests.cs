@@ -3,6 +3,7 @@ using System.Text;
 using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Locations;
 using TiKvActors.Client;
+using TiKvActors.Protocol;
 using static TiKvActors.Backup.Tests.Samples;
 
 namespace TiKvActors.Backup.Tests.Format;
@@ -68,13 +69,36 @@ public sealed class BackupFilesTests : IDisposable
     }
 
     [Theory]
-    [InlineData("\"version\": 1", "\"version\": 2", "full backup of format version 2")]
+    [InlineData("\"version\": 1", "\"version\": 3", "full backup of format version 3")]
     [InlineData("\"full\"", "\"log\"", "log backup of format version 1")]
     public async Task Newer_format_is_refused(string old, string newer, string expected)
     {
         await WriteBackupAsync(_location, "b");
         File.WriteAllText(ManifestPath, File.ReadAllText(ManifestPath).Replace(old, newer));
         await AssertUnreadableAsync($"{ManifestPath} describes a {expected}");
+    }
+
+    /// <summary>Release 1.0.0-rc.1 reads only version 1, and ignores the policies.</summary>
+    [Theory]
+    [InlineData(false, false, 1)]
+    [InlineData(false, true, 2)]
+    [InlineData(true, false, 2)]
+    public async Task Only_a_backup_with_access_control_or_grants_has_version_2(
+        bool isEnabled,
+        bool hasGrant,
+        int version
+    )
+    {
+        var access = new AccessPolicy { IsEnabled = isEnabled };
+        if (hasGrant)
+            access.Grants.Add(new Grant { User = "ada" });
+        var files = _location.FilesOf("b", null);
+        var content = await WriteRowsAsync(files) with { Policies = new SavedPolicies(access, []) };
+
+        await files.WriteManifestAsync(Samples.Summary, content, default);
+
+        Assert.Contains($"\"version\": {version},", File.ReadAllText(ManifestPath));
+        Assert.Equal(access, (await files.ReadCompleteAsync(default)).Content.Policies!.Access);
     }
 
     [Fact]

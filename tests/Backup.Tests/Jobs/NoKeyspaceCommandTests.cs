@@ -91,6 +91,25 @@ public sealed class NoKeyspaceCommandTests(SharedPlayground cluster) : BackupTes
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Restore_of_DEFAULT_is_refused_if_all_keys_lack_a_keyspace_and_warns_if_some_do()
+    {
+        await using var own = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
+        string[] restore = ["restore", $"{Location}", "--keyspace=DEFAULT", "--into=r"];
+        await own.RunAsync(0, "backup", "log", "start", $"{Location}");
+        await own.RunAsync(0, "txn", "put", "a", "1", None);
+        await own.RunAsync(0, "backup", "create", $"{Location}", "full");
+        var before = await own.Client.Admin.GetTimestampAsync();
+        await own.RunAsync(0, "txn", "put", "b", "2");
+        await own.RunAsync(0, "backup", "log", "stop");
+
+        Assert.Contains(Hint, (await own.RunAsync(2, [.. restore, $"--to={before}"])).Error);
+        Assert.Contains(Hint, (await own.RunAsync(2, [.. restore, "full"])).Error);
+        Assert.Contains(Hint, (await own.RunAsync(0, [.. restore, "--to=latest"])).Error);
+        Assert.Equal("b\t2\n", (await own.RunAsync(0, "txn", "scan", "--keyspace=r")).Output);
+    }
+
+    [Fact]
     public async Task Watch_omits_the_keys_of_keyspaces()
     {
         var (_, tenant) = await cluster.CreateKeyspaceAsync();

@@ -1,8 +1,6 @@
 using System.Security.Cryptography;
 using Grpc.Core;
-using TiKvActors.Backup;
 using TiKvActors.Client;
-using TiKvActors.Client.Admin;
 using TiKvActors.Host.Playground;
 using TiKvActors.Protocol.Tikvpb;
 
@@ -147,67 +145,6 @@ public sealed class AccessClusterTests
         async Task<bool> AcceptsAsync() =>
             await Record.ExceptionAsync(() => shop.Raw.PutAsync("probe", "v")) is not { } refusal
             || !Assert.IsType<ServerErrorException>(refusal).Message.Contains("size limit of 4 MiB");
-    }
-
-    [Fact]
-    public async Task Restore_of_a_whole_cluster_brings_its_grants_limits_and_paused_schedules()
-    {
-        using var folder = new TemporaryDirectory();
-        using var location = BackupLocation.Open(folder.Path);
-        await using (var source = await SecuredCluster.StartAsync("--stores 1"))
-        {
-            await source.Client("shop", "shop").Raw.PutAsync("pear", "40");
-            await source.RunAsync("admin", 0, "ctl keyspace limit blog --requests 77");
-            await source.RunAsync("admin", 0, "backup schedule add yearly s3://bucket --cron @yearly");
-            await source.Admin.Backups.CreateAsync(location);
-        }
-
-        await using (var target = await SecuredCluster.StartEmptyAsync())
-        {
-            var rescuer = target.Client("rescuer");
-            // This also shifts the ids of the other keyspaces.
-            await rescuer.Backups.RestoreAsync(location, new() { Keyspace = "shop", IntoKeyspace = "copy" });
-            Assert.Empty((await rescuer.Admin.Access.GetAsync()).Grants);
-
-            await target.RunAsync("rescuer", 0, "ctl user grant early admin");
-            var refusal = await Assert.ThrowsAsync<InvalidRequestException>(() =>
-                rescuer.Backups.RestoreAsync(location)
-            );
-            Assert.Contains("has grants that it doesn't enforce", refusal.Message);
-            await rescuer.Admin.Access.RemoveUserAsync("early");
-
-            var notices = new List<string>();
-            await rescuer.Backups.RestoreAsync(location, new() { OnNotice = notices.Add });
-
-            Assert.Contains("restored the grants of admin, blog, monitor, reader, shop; access control is on", notices);
-            Assert.Contains("user rescuer got the grant admin, so that you are not locked out", notices);
-            Assert.Equal("40", await target.Client("shop", "shop").Raw.GetStringAsync("pear"));
-            await Assert.ThrowsAsync<PermissionDeniedException>(() =>
-                target.Client("blog", "shop").Raw.GetAsync("pear")
-            );
-            await AssertLimitAndScheduleAsync(rescuer);
-
-            await rescuer.Admin.Access.RemoveUserAsync("reader");
-            await rescuer.Backups.RestoreAsync(location, new() { Kinds = KeyKinds.Transactional });
-            Assert.DoesNotContain("reader", await target.RunAsync("rescuer", 0, "ctl user list"));
-        }
-
-        await using var plaintext = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
-        Assert.Contains("--skip-grants", (await plaintext.RunAsync(2, "restore", folder.Path)).Error);
-        Assert.Single(await plaintext.Client.Admin.Keyspaces.ListAsync());
-        await plaintext.RunAsync(0, "restore", folder.Path, "--skip-grants");
-        Assert.Empty((await plaintext.Client.Admin.Access.GetAsync()).Grants);
-        await AssertLimitAndScheduleAsync(plaintext.Client);
-
-        static async Task AssertLimitAndScheduleAsync(TikvClient client)
-        {
-            var limit = Assert.Single((await client.Admin.Access.GetAsync()).Limits);
-            Assert.Equal(("blog", 77), (limit.Keyspace, limit.RequestsPerSecond));
-            Assert.Equal(
-                BackupScheduleState.Paused,
-                Assert.Single(await client.Admin.BackupSchedules.ListAsync()).State
-            );
-        }
     }
 
     private static async Task TypeAsync(SecuredCluster cluster, string command, string response)

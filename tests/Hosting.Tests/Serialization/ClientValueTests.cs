@@ -39,6 +39,7 @@ public sealed class ClientValueTests(HyperionTests.Node node) : IClassFixture<Hy
         Name = "monday",
         State = BackupState.Unfinished,
         Time = _time,
+        Access = new AccessInfo(true, ListOf(_grant), ListOf(_limits)),
     };
 
     private static readonly object[] _values =

@@ -64,7 +64,7 @@ internal sealed record ManifestContent(
     /// <summary>Whether the cluster's default placement rule was removed.</summary>
     public bool LacksDefaultRule { get; init; }
 
-    /// <summary>Null unless the backup is of the whole cluster, and newer than release 1.0.0-rc.1.</summary>
+    /// <summary>Null if release 1.0.0-rc.1 has written the manifest.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public SavedPolicies? Policies { get; init; }
 
@@ -76,7 +76,39 @@ internal sealed record ManifestContent(
         Sections.SelectMany(section => section.Parts).Select(part => part.File).OfType<DataFile>();
 }
 
-internal sealed record SavedPolicies(AccessPolicy Access, IReadOnlyList<BackupScheduleSpec> Schedules);
+/// <param name="Schedules">Empty unless the backup is of the whole cluster.</param>
+internal sealed record SavedPolicies(AccessPolicy Access, IReadOnlyList<BackupScheduleSpec> Schedules)
+{
+    /// <summary>PD's time of the last change of the cluster's grants or limits, in Unix milliseconds.</summary>
+    public long ChangedAt { get; init; }
+
+    /// <summary>Why the grants may not be those of the moment that a log restores; null if they are.</summary>
+    [JsonIgnore]
+    public string? Uncertainty { get; init; }
+
+    [JsonIgnore]
+    public bool HasGrants => Access.IsEnabled || Access.Grants.Count > 0;
+
+    /// <summary>Omits the grants and limits of other keyspaces.</summary>
+    /// <param name="name">The name that the keyspace has in the result.</param>
+    public SavedPolicies OfKeyspace(string keyspace, string name)
+    {
+        var access = new AccessPolicy
+        {
+            IsEnabled = Access.IsEnabled,
+            Grants =
+            {
+                Access.Grants.Where(g => g.Keyspace.Length == 0),
+                Access.Grants.Where(g => g.Keyspace == keyspace).Select(g => new Grant(g) { Keyspace = name }),
+            },
+            Limits =
+            {
+                Access.Limits.Where(l => l.Keyspace == keyspace).Select(l => new KeyspaceLimit(l) { Keyspace = name }),
+            },
+        };
+        return this with { Access = access };
+    }
+}
 
 internal sealed record SavedKeyspace(uint Id, string Name, KeyspaceState State);
 
@@ -142,5 +174,7 @@ internal sealed record Manifest(ManifestSummary Summary, ManifestContent? Conten
             Sections = Content?.Sections.Select(section => section.Range.ToSection(section.Sum())).ToList(),
             Settings = Content?.Settings.ToDictionary() ?? [],
             PlacementRules = Content?.PlacementRules.Select(rule => rule.Name).ToList() ?? [],
+            Access = Content?.Policies is { } policies ? AccessInfo.Of(policies.Access) : null,
+            Schedules = Content?.Policies?.Schedules.Select(schedule => schedule.Name).ToList() ?? [],
         };
 }

@@ -13,6 +13,10 @@ internal static class ManifestCodec
 {
     private const string FormatName = "tikv-actors-backup";
     private const int Version = 1;
+
+    /// <summary>The same format. Release 1.0.0-rc.1 refuses it, and would otherwise drop the grants.</summary>
+    private const int VersionWithGrants = 2;
+
     private const string FullType = "full";
     public const string LogType = "log";
 
@@ -63,7 +67,7 @@ internal static class ManifestCodec
         {
             json.WriteStartObject();
             json.WriteString("format", FormatName);
-            json.WriteNumber("version", Version);
+            json.WriteNumber("version", content.Policies is { HasGrants: true } ? VersionWithGrants : Version);
             json.WriteString("type", type);
             json.WritePropertyName("summary");
             json.WriteRawValue(summaryJson, skipInputValidation: true);
@@ -115,11 +119,12 @@ internal static class ManifestCodec
             throw new JsonException("unknown format");
         var version = root.GetProperty("version").GetInt32();
         var type = root.GetProperty("type").GetString();
-        if ((version, type) != (Version, expectedType))
+        if (version is not (Version or VersionWithGrants) || type != expectedType)
         {
             throw new BackupUnreadableException(
                 $"{name} describes a {type} backup of format version {version}, "
-                    + $"but this program reads only {expectedType} backups of version {Version}: use a newer release"
+                    + $"but this program reads only {expectedType} backups up to version {VersionWithGrants}: "
+                    + "use a newer release"
             );
         }
 

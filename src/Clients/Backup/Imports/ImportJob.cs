@@ -43,7 +43,11 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
     public async Task RunAsync(ImportPlan plan, BackupWorkerPool workers, CancellationToken cancellation)
     {
         if (plan.Ranges.Count == 0)
+        {
+            await plan.CompleteAsync(0, cancellation);
             return;
+        }
+
         var import = await CheckTargetAsync(plan.Source, plan.Ranges, cancellation);
         if (import is not null)
             options.OnNotice?.Invoke($"resuming import {import.Id}, and checking what it has written");
@@ -64,6 +68,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
                 if (import.DoneChunks == 0)
                     await new RegionPreSplitter(cluster, options.OnNotice).RunAsync(plan, cancellation);
                 await FillAsync(import, plan, workers, cancellation);
+                await plan.CompleteAsync(import.Id, cancellation);
                 import = await AdvanceAsync(new() { Id = import.Id, State = ImportState.Committed }, cancellation);
             }
 

@@ -36,4 +36,8 @@ internal sealed record ImportPlan(
     IReadOnlyList<RowRange> Ranges,
     IReadOnlyList<SizeSample> Samples,
     IEnumerable<ImportChunkSource> Chunks
-);
+)
+{
+    /// <summary>Gets the import's id once all rows are written and verified. It may commit the import.</summary>
+    public Func<ulong, CancellationToken, Task> CompleteAsync { get; init; } = (_, _) => Task.CompletedTask;
+}

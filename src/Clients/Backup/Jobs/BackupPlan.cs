@@ -11,7 +11,8 @@ namespace TiKvActors.Backup.Jobs;
 /// <summary>Decides what a new backup contains.</summary>
 internal static class BackupPlan
 {
-    private const string DefaultKeyspace = "DEFAULT";
+    public const string DefaultKeyspace = "DEFAULT";
+
     private const string RangeScope = "a range of ";
     private const string RawKeysAreInDefault = "the raw keys of clients without a keyspace are in keyspace DEFAULT";
 
@@ -30,7 +31,11 @@ internal static class BackupPlan
         var hasKeyspaces = cluster.ApiVersion == APIVersion.V2;
         var only = options.Keyspace ?? (hasKeyspaces && HasRange(options) ? DefaultKeyspace : null);
         // The policies come before the keyspaces, so that the backup has all keyspaces that they name.
-        var policies = IsOfCluster(ScopeOf(only, options)) ? await ReadPoliciesAsync(cluster, cancellation) : null;
+        var policies = await ReadPoliciesAsync(cluster, cancellation);
+        if (!IsOfCluster(ScopeOf(only, options)))
+            policies = policies with { Schedules = [] };
+        if (only is not null)
+            policies = policies.OfKeyspace(only, only);
         var keyspaces = (hasKeyspaces ? await cluster.Admin.Keyspaces.ListAsync(cancellation) : [])
             .Where(k => only is null || k.Name == only)
             .Select(k => new SavedKeyspace(k.Id, k.Name, k.State))
@@ -148,7 +153,10 @@ internal static class BackupPlan
                 Limits = { access.Policy.Limits },
             },
             [.. schedules.Schedules.Select(status => status.Record.Spec)]
-        );
+        )
+        {
+            ChangedAt = (long)access.Policy.Version,
+        };
     }
 
     private static IEnumerable<RowRange> RangesOf(BulkClient cluster, SavedKeyspace keyspace, BackupOptions options) =>

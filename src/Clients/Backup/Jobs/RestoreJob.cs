@@ -69,11 +69,15 @@ internal sealed class RestoreJob
                 "a restore cannot move keys out of a keyspace: copy them with tkv txn export and tkv txn import"
             );
         if (
-            options.Keyspace == "DEFAULT"
-            && _sections.TrueForAll(s => s.Sum().Keys == 0)
+            options is { Keyspace: BackupPlan.DefaultKeyspace, Kinds: not KeyKinds.Raw }
             && content.Sections.Any(s => s.Range.IsIn(KeyspaceKeys.NoKeyspace) && s.Sum().Keys > 0)
         )
-            options.OnNotice?.Invoke(KeysWithoutKeyspace.Hint);
+        {
+            if (_sections.TrueForAll(s => s.Sum().Keys == 0))
+                throw new InvalidRequestException($"in backup {files}, {KeysWithoutKeyspace.Hint}");
+            options.OnNotice?.Invoke(KeysWithoutKeyspace.LeftOut);
+        }
+
         if (
             options is { IntoKeyspace: not null, Keyspace: not KeyspaceKeys.NoKeyspace }
             && _sections.Select(s => s.Range.Keyspace).Distinct().ToList() is not [not null]
@@ -122,7 +126,8 @@ internal sealed class RestoreJob
         var source = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\n', names))));
         var existing = _sections.Select(s => FindPlaceOf(s.Range)).OfType<RowRange>().ToList();
         var resumed = await job.CheckTargetAsync(source, existing, cancellation);
-        var policies = await PolicyRestore.PrepareAsync(_cluster, _manifest, _options, cancellation);
+        var policies = new PolicyRestore(_cluster, _options, _manifest, _sections.FirstOrDefault()?.Range.Keyspace);
+        await policies.CheckAsync(cancellation);
         using var workers = new BackupWorkerPool(_cluster, _options.Route, _options.OnNotice);
         await workers.ProbeForReadingAsync(_files, parts.Select(part => part.File), cancellation);
         await workers.VerifyAsync(
@@ -139,9 +144,6 @@ internal sealed class RestoreJob
             cancellation
         );
         await CreateKeyspacesAsync(cancellation);
-        // Access control is on before the first key can be read.
-        if (policies is not null)
-            await policies.RunAsync(cancellation);
         if (_options.WithSettings)
             await RestoreSettingsAsync(cancellation);
         var plan = new ImportPlan(
@@ -156,8 +158,12 @@ internal sealed class RestoreJob
                 )),
             ],
             parts.Select(part => ImportChunkSource.Of(PlaceOf(part.Range), _files, part.File))
-        );
+        )
+        {
+            CompleteAsync = policies.RunAsync,
+        };
         await job.RunAsync(plan, workers, cancellation);
+        await policies.ListSkippedAsync(cancellation);
         return new RestoreResult(
             _manifest.ToInfo(_files.Name),
             _sections.Select(s => PlaceOf(s.Range).ToSection(s.Sum())).ToList()

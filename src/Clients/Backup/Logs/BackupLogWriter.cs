@@ -20,7 +20,7 @@ internal sealed class BackupLogWriter(LogFiles log, ulong from, ulong segmentLen
     private readonly List<DataFile> _files = [];
     private (string File, ulong From) _segment = (LogFiles.NewSegmentName(from), from);
     private ulong _lastCommitTs;
-    private (string File, ManifestContent Content)? _lastCheckpoint;
+    private (string File, ulong Timestamp, ManifestContent Content)? _lastCheckpoint;
 
     /// <summary>The size of the files that were written during the current segment.</summary>
     private long _storedBytes;
@@ -49,6 +49,9 @@ internal sealed class BackupLogWriter(LogFiles log, ulong from, ulong segmentLen
             throw new BackupException($"log {log} was deleted while it was written");
         if (_lastCheckpoint is null)
             await log.EnsureEndAsync(cancellation);
+        // New grants begin a segment, so that the old one has the right grants for all its time.
+        if (_lastCheckpoint is { } old && old.Content.Policies?.ChangedAt != content.Policies?.ChangedAt)
+            BeginSegment(old.Timestamp);
         await FlushAsync(cancellation);
         summary = summary with { Timestamp = _segment.From, EndTimestamp = timestamp, StoredBytes = _storedBytes };
         if (_segment.From != _from)
@@ -64,19 +67,25 @@ internal sealed class BackupLogWriter(LogFiles log, ulong from, ulong segmentLen
             {
                 Keyspaces = [.. keyspaces],
                 Sections = content.Sections,
+                Policies = content.Policies,
                 LogFiles = _files,
             },
             cancellation
         );
         if (_lastCheckpoint?.File != _segment.File)
             await log.WriteEndAsync(timestamp, cancellation);
-        _lastCheckpoint = (_segment.File, content);
+        _lastCheckpoint = (_segment.File, timestamp, content);
         if (
             timestamp - _segment.From < segmentLength
             && _files.Count < MaxFilesInSegment
             && ManifestCodec.AreEqual(before, content)
         )
             return;
+        BeginSegment(timestamp);
+    }
+
+    private void BeginSegment(ulong timestamp)
+    {
         _segment = (LogFiles.NewSegmentName(timestamp), timestamp);
         _storedBytes = 0;
         _files.RemoveAll(file => LogFiles.TimestampOf(file.Name) <= timestamp);

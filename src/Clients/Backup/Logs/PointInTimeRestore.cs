@@ -1,6 +1,8 @@
 using TiKvActors.Backup.Format;
+using TiKvActors.Backup.Jobs;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Backup.Logs;
 
@@ -48,8 +50,7 @@ internal static class PointInTimeRestore
             await ReadAsync(log, log.DataFilesOf(segments, start), changes, options.Progress, cancellation);
             using var replayed = new PointInTimeBackup(full, timestamp, changes, folder);
             var last = segments.First(segment => segment.To >= timestamp).Manifest;
-            var ranges = last.Content!.Sections.Select(s => s.Range)
-                .Where(range => options.Keyspace is null || range.IsIn(options.Keyspace));
+            var ranges = last.Content!.Sections.Select(s => s.Range).Where(range => IsNeeded(range, options.Keyspace));
             var sections = await replayed.ReplayAsync(
                 saved,
                 ranges,
@@ -70,7 +71,7 @@ internal static class PointInTimeRestore
                 last with
                 {
                     Summary = summary,
-                    Content = last.Content with { Sections = sections },
+                    Content = last.Content with { Sections = sections, Policies = PoliciesAt(timestamp, all) },
                 }
             );
         }
@@ -83,6 +84,42 @@ internal static class PointInTimeRestore
             );
         }
     }
+
+    /// <summary>
+    /// Returns the policies of a moment. A task reads them at its checkpoints, and learns only of their last change.
+    /// </summary>
+    public static SavedPolicies? PoliciesAt(ulong timestamp, List<LogSegment> segments)
+    {
+        var next = segments.First(segment => segment.To >= timestamp).Manifest.Content!.Policies;
+        var time = TimestampLayout.Physical((long)timestamp);
+        var previous = segments.LastOrDefault(s => s.To < timestamp && s.Manifest.Content!.Policies?.ChangedAt < time);
+        var before = previous?.Manifest.Content!.Policies;
+        if (next is null)
+            return before is { HasGrants: true }
+                ? before with
+                {
+                    Uncertainty = "an earlier release has written the log at that time, without its grants",
+                }
+                : null;
+        var isEnd = segments.TrueForAll(segment => segment.To <= timestamp);
+        var isSame =
+            before?.Access.IsEnabled == next.Access.IsEnabled && before.Access.Grants.Equals(next.Access.Grants);
+        if (isEnd || isSame || next.ChangedAt < time)
+            return next;
+        var later = $"{Timeline.FirstTimestampOf(next.ChangedAt + 1)} or later";
+        return next with
+        {
+            Uncertainty =
+                "the grants changed around that time, and the log lacks their exact state: restore to timestamp "
+                + (previous is null ? later : $"{previous.To} or earlier, or to {later}"),
+        };
+    }
+
+    /// <summary>A restore of DEFAULT also needs the keys without a keyspace, to say that it overlooks them.</summary>
+    private static bool IsNeeded(RowRange range, string? keyspace) =>
+        keyspace is null
+        || range.IsIn(keyspace)
+        || (keyspace == BackupPlan.DefaultKeyspace && range.IsIn(KeyspaceKeys.NoKeyspace));
 
     private static (RestoreWindowFinder Log, ulong Timestamp) Choose(
         BackupLocation location,

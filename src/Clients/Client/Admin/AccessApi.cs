@@ -16,24 +16,7 @@ public sealed class AccessApi
         var response = await _cluster
             .AskPdAsync<GetAccessResponse>("listing the grants", () => new GetAccessRequest(), cancellationToken)
             .ConfigureAwait(false);
-        return new AccessInfo(
-            response.Policy.IsEnabled,
-            response
-                .Policy.Grants.Select(g => new UserGrant(
-                    g.User,
-                    (Privilege)g.Privilege,
-                    g.Keyspace is "" ? null : g.Keyspace
-                ))
-                .ToList(),
-            response
-                .Policy.Limits.Select(limit => new KeyspaceLimits(
-                    limit.Keyspace,
-                    limit.HasRequestsPerSecond ? int.CreateSaturating(limit.RequestsPerSecond) : null,
-                    limit.HasMaxBytes ? long.CreateSaturating(limit.MaxBytes) : null,
-                    (long)response.Sizes.GetValueOrDefault(limit.KeyspaceId)
-                ))
-                .ToList()
-        );
+        return AccessInfo.Of(response.Policy, response.Sizes);
     }
 
     /// <summary>Gives a user a grant. Giving it again is harmless.</summary>

@@ -47,13 +47,14 @@ internal sealed class BackupCommand
         };
         var skipGrants = new Option<bool>("--skip-grants")
         {
-            Description = "Don't restore the grants, so that access control stays off",
+            Description =
+                "Leave the cluster's grants and access control as they are, even if that opens protected keys",
         };
         var command = new Command(
             "restore",
             "Restore a backup into empty keyspaces or ranges\n\n"
                 + "Missing keyspaces are created. The ranges refuse requests until all keys are written and verified. "
-                + "A cluster without grants also gets a whole cluster's grants, limits and (paused) backup schedules. "
+                + "A whole cluster comes with its grants, limits and (paused) backup schedules. "
                 + "After an interruption, the same command resumes; 'tkv ctl import abort' undoes it.\n\n"
                 + "Example: tkv restore ./backups --keyspace shop --into shop-copy\n"
                 + "Example: tkv restore ./backups --keyspace shop --into shop-copy --to 2026-12-28T09:29:59Z"
@@ -99,11 +100,6 @@ internal sealed class BackupCommand
                     + $"{BackupPrinter.Amount(sections.Sum(s => s.Keys), sections.Sum(s => s.Bytes), watch.Elapsed)}"
             );
             Printer(parsed).Sections(backup, sections);
-            if (!options.WithSettings && backup.Settings.Count + backup.PlacementRules.Count > 0)
-                display.Notice(
-                    "the backup's settings and placement rules were left out (--with-settings); "
-                        + "'tkv backup show' lists them"
-                );
         });
     }
 

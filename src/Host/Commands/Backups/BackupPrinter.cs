@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using TiKvActors.Backup;
 using TiKvActors.Client;
+using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Commands.Transactions;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol.Common;
@@ -61,14 +62,26 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
             );
             foreach (var id in backup.OmittedImports)
                 output.Line($"without    the keys of import {id}, which was unfinished");
-            if (backup.Settings.Count > 0)
-                output.Line($"settings   {string.Join(", ", backup.Settings.Select(s => $"{s.Key} = {s.Value}"))}");
-            if (backup.PlacementRules.Count > 0)
-                output.Line($"rules      {string.Join(", ", backup.PlacementRules)}");
+            List("settings", backup.Settings.Select(s => $"{s.Key} = {s.Value}"));
+            List("rules", backup.PlacementRules);
+            if (backup.Access is { } access)
+            {
+                output.Line($"access     {(access.IsEnabled ? "on" : "off")}");
+                List("grants", access.Grants.Select(grant => grant.Describe()));
+                List("limits", access.Limits.Select(limit => $"of {limit.Keyspace}"));
+            }
+
+            List("schedules", backup.Schedules);
             output.Line("");
         }
 
         Sections(backup, backup.Sections);
+
+        void List(string label, IEnumerable<string> items)
+        {
+            if (string.Join(", ", items) is { Length: > 0 } text)
+                output.Line($"{label, -10} {text}");
+        }
     }
 
     public void Logs(IReadOnlyList<BackupLogInfo> logs)
@@ -168,6 +181,21 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
             if (sections is not null)
             {
                 json.WriteArray("sections", sections.Where(IsWorthShowing), section => Write(json, section));
+                json.WriteArray("settings", backup.Settings.Keys, json.WriteStringValue);
+                json.WriteArray("placementRules", backup.PlacementRules, json.WriteStringValue);
+            }
+
+            if (backup.Access is { } access)
+            {
+                json.WriteBoolean("accessControl", access.IsEnabled);
+                json.WriteObjects("grants", access.Grants, grant =>
+                {
+                    json.WriteString("user", grant.User);
+                    json.WriteString("privilege", EnumNames.Of(grant.Privilege));
+                    json.WriteString("keyspace", grant.Keyspace);
+                });
+                json.WriteArray("limitedKeyspaces", access.Limits, limit => json.WriteStringValue(limit.Keyspace));
+                json.WriteArray("schedules", backup.Schedules, json.WriteStringValue);
             }
 
             json.WriteEndObject();
