@@ -26,10 +26,19 @@ internal sealed class BackupAttempt(IBackupClient client, StartBackup order, Can
                 return new BackupRun { Error = $"a backup of another history has the name {order.Name} already" };
         }
 
-        // The members or their mounts may have changed. A backup on one node is still better than none.
+        // The members or their mounts may have changed. The node that has the earlier backups may continue.
         var unshared = await client.ProbeAsync(order.Spec, cancellationToken).ConfigureAwait(false);
         if (unshared is not null)
             _warning = $"{NotShared} ({unshared})";
+        var isEmptyDirectory = stored.Count == 0 && Path.IsPathFullyQualified(order.Spec.Location);
+        var hasOwn = stored.Any(b => b.Name == order.Name) || order.Series.Before(order.Name, Names(_ => true)).Any();
+        if (order.HasEarlierBackup && !hasOwn && (isEmptyDirectory || unshared is not null))
+            return new BackupRun
+            {
+                Error =
+                    $"PD's node sees none of the schedule's backups in {order.Spec.Location}: mount the shared storage "
+                    + "there. If they were deleted, remove the schedule and add it again",
+            };
 
         // Abandoned backups go first, because they may be what fills the disk.
         await DeleteAsync(order.Series.Abandoned(Names(b => !b.IsComplete && !b.IsDamaged), order.Name))

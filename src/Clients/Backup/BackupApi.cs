@@ -124,7 +124,11 @@ public sealed class BackupApi
             async cluster =>
             {
                 if (options.ToTimestamp is not null || options.ToTime is not null)
-                    return await PointInTimeRestore.UseAsync(location, options, RunJobAsync, cancellation);
+                {
+                    var endCheck = await LogEndCheck.CreateAsync(cluster, cancellation);
+                    return await PointInTimeRestore.UseAsync(location, options, endCheck, RunJobAsync, cancellation);
+                }
+
                 var files = await location.FindAsync(options.Name, options.Key, cancellation);
                 if (options.Name is null)
                     options.OnNotice?.Invoke($"the newest complete backup is {files.Name}");

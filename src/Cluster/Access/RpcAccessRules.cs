@@ -86,9 +86,8 @@ internal static class RpcAccessRules
                     "GetClusterReport",
                     "GetHeatMap"
                 ),
-                .. Rules(_change, "tikvactors.BackupWorker", "ProbeLocation"),
                 // BackupAccessAudit records these calls.
-                .. Rules(_admin, "tikvactors.BackupWorker", "RunChunk"),
+                .. Rules(_admin, "tikvactors.BackupWorker", "ProbeLocation", "RunChunk"),
                 .. Rules(_admin, Pd, "AllocID"),
                 .. Rules(_admin, Administration, "VerifyRegion", "AdvanceImport"),
                 .. Rules(_admin, "tikvpb.Tikv", "CheckLeader"),

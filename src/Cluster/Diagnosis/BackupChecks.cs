@@ -15,7 +15,8 @@ internal static class BackupChecks
         [
             .. report.BackupSchedules?.Schedules.Select(Check) ?? [],
             .. report.BackupSchedules?.Locations.Select(Check) ?? [],
-            .. report.LogBackups?.LogBackups.Select(Check) ?? [],
+            .. report.BackupSchedules?.Locations.Select(CheckShared) ?? [],
+            .. report.LogBackups?.LogBackups.Select(task => Check(task, FindUnrestorable(report, task))) ?? [],
             .. report.Imports?.Imports.Select(import => Check(import, report.Imports.NowMillis)) ?? [],
         ];
 
@@ -90,7 +91,22 @@ internal static class BackupChecks
         };
     }
 
-    private static Finding? Check(LogBackupStatus task)
+    private static Finding? CheckShared(BackupLocationStatus location) =>
+        location.Unshared.Length == 0
+            ? null
+            : Warning(
+                    CheckNames.Backups,
+                    "the PD nodes don't share a location or its key, so its backups can stop when PD moves",
+                    "mount the shared storage on all PD nodes, and give them the encryption key"
+                )
+                .Quoting($"for {location.Location}, {location.Unshared}");
+
+    private static string? FindUnrestorable(ClusterReport report, LogBackupStatus task) =>
+        report
+            .BackupSchedules?.Locations.FirstOrDefault(location => location.Location == task.Record.Spec.Location)
+            ?.Unrestorable.GetValueOrDefault(task.Record.Spec.Name);
+
+    private static Finding? Check(LogBackupStatus task, string? unrestorable)
     {
         var name = task.Record.Spec.Name;
         var progress = task.Record.Progress;
@@ -98,8 +114,14 @@ internal static class BackupChecks
         var behind = $"{(minutes == 0 ? "less than a minute" : Count((ulong)minutes, "minute"))} behind";
         return task.State switch
         {
+            not LogBackupStatus.Types.State.Failing when unrestorable is not null => Warning(
+                    CheckNames.Backups,
+                    $"the end of the log of task {name} can't be restored",
+                    "check that all PD nodes share the location. If files are lost, pause and resume the task"
+                )
+                .Quoting(unrestorable),
             LogBackupStatus.Types.State.Paused => Found(
-                minutes < MaxIdleMinutes ? Severity.Note : Severity.Warning,
+                minutes < MaxIdleMinutes && progress.RestorableFrom != 0 ? Severity.Note : Severity.Warning,
                 CheckNames.Backups,
                 $"log backup task {name} is paused, and its log is {behind}",
                 "it keeps old versions on the stores' disks, up to its limit. "

@@ -54,8 +54,7 @@ internal sealed class GrpcAuthorizer(NodeAccessControl access)
             {
                 // A backup is refused if it has credentials in its location, or a key in place of the key's source.
                 var mayHaveSecret =
-                    request is CreateLogBackupRequest or AddBackupScheduleRequest or LocationProbe
-                    && outcome is not (Done or Unknown);
+                    request is CreateLogBackupRequest or AddBackupScheduleRequest && outcome is not (Done or Unknown);
                 access.Audit.RecordChange(caller, ActionOf(method), mayHaveSecret ? null : request.ToString(), outcome);
             }
         };

@@ -1,6 +1,7 @@
 using TiKvActors.Actors.Backups;
 using TiKvActors.Backup;
 using TiKvActors.Backup.Cluster;
+using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Logs;
 using TiKvActors.Client;
 using TiKvActors.Placement.Backups;
@@ -38,22 +39,13 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient, Func<strin
 
     public async Task<LocationChecked> CheckAsync(CheckLocation order, CancellationToken cancellationToken)
     {
-        using var opened = BackupLocation.Open(order.Location);
-        var folders = await opened.ListFoldersAsync(cancellationToken).ConfigureAwait(false);
-        if (order.KnownFolders is { } known && folders.SequenceEqual(known))
-            return new LocationChecked(order.Location, folders, Status: null);
-        var all = await opened.ListAsync(cancellationToken).ConfigureAwait(false);
-        var diverged = await opened
-            .FindDivergedAsync(all, order.ClusterId, order.Timeline, cancellationToken)
-            .ConfigureAwait(false);
-        var good = all.Where(b => b.State == BackupState.Complete).Select(b => b.Name).Except(diverged);
-        var status = new BackupLocationStatus
-        {
-            Location = order.Location,
-            Diverged = { diverged },
-            Missing = { order.Expected.Except(good) },
-        };
-        return new LocationChecked(order.Location, folders, status);
+        var report = await ReadAsync(order, cancellationToken).ConfigureAwait(false);
+        if (order.Probes is null)
+            return report;
+        string? problem = null;
+        foreach (var place in order.Probes)
+            problem ??= await ProbeAsync(place, cancellationToken).ConfigureAwait(false);
+        return report with { Unshared = problem ?? "" };
     }
 
     public async Task<string?> ProbeAsync(BackupScheduleSpec spec, CancellationToken cancellationToken)
@@ -131,6 +123,9 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient, Func<strin
         var client = createClient();
         await using (client.ConfigureAwait(false))
             await new LogBackupJob(new BulkClient(client), location, task, key, report)
+            {
+                ProbeAsync = token => ProbeAsync(task.Spec.ToPlace(), token),
+            }
                 .RunAsync(cancellationToken)
                 .ConfigureAwait(false);
     }
@@ -140,6 +135,52 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient, Func<strin
         var client = createClient();
         await using (client.ConfigureAwait(false))
             await client.Imports.FinishAsync(import, cancellationToken).ConfigureAwait(false);
+    }
+
+    private async Task<LocationChecked> ReadAsync(CheckLocation order, CancellationToken cancellationToken)
+    {
+        using var opened = BackupLocation.Open(order.Location);
+        var folders = await opened.ListFoldersAsync(cancellationToken).ConfigureAwait(false);
+        if (order.KnownFolders is { } known && folders.SequenceEqual(known))
+            return new LocationChecked(order.Location, folders, Status: null);
+        var all = await opened.ListAsync(cancellationToken).ConfigureAwait(false);
+        var diverged = await opened
+            .FindDivergedAsync(all, order.ClusterId, order.Timeline, cancellationToken)
+            .ConfigureAwait(false);
+        var good = all.Where(b => b.State == BackupState.Complete).Select(b => b.Name).Except(diverged);
+        var status = new BackupLocationStatus
+        {
+            Location = order.Location,
+            Diverged = { diverged },
+            Missing = { order.Expected.Except(good) },
+        };
+        var logs =
+            order.LogBackups.Count > 0 ? await opened.ReadLogsAsync(cancellationToken).ConfigureAwait(false) : [];
+        foreach (var task in order.LogBackups)
+        {
+            var name = LogFiles.NameOf(task, task.Progress.LogNumber);
+            var log = logs.Find(log => log.Name == name);
+            if (await CheckEndAsync(task, log, cancellationToken).ConfigureAwait(false) is { } problem)
+                status.Unrestorable.Add(task.Spec.Name, $"log {name}: {problem}");
+        }
+
+        return new LocationChecked(order.Location, folders, status);
+    }
+
+    /// <summary>Returns why a task's checkpoint can't be restored; null if all files for it are there.</summary>
+    private async Task<string?> CheckEndAsync(
+        LogBackupRecord task,
+        RestoreWindowFinder? log,
+        CancellationToken cancellationToken
+    )
+    {
+        if (log is { Problems: [var problem, ..] })
+            return problem;
+        if (log?.Intervals() is not [.., var last] || last.To < task.Progress.Checkpoint)
+            return "PD's node doesn't see its newest files";
+        return log.FindBase(last.To) is { } backup
+            ? await CheckFilesAsync(task.Spec.ToPlace(), backup.Name, cancellationToken).ConfigureAwait(false)
+            : "a file of the log or its full backup is missing";
     }
 
     private static StoredBackup Describe(BackupInfo backup) =>

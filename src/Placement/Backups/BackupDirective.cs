@@ -8,8 +8,11 @@ internal abstract record BackupDirective;
 /// <summary>
 /// Asks for one attempt to make or resume a backup. The node reports <see cref="BackupEnded"/> in any case.
 /// </summary>
-internal sealed record StartBackup(string Name, BackupScheduleSpec Spec, ScheduledBackupSeries Series)
-    : BackupDirective;
+internal sealed record StartBackup(string Name, BackupScheduleSpec Spec, ScheduledBackupSeries Series) : BackupDirective
+{
+    /// <summary>Whether the schedule has completed a backup before.</summary>
+    public bool HasEarlierBackup { get; init; }
+}
 
 internal sealed record StopBackup(string Name) : BackupDirective;
 
@@ -36,10 +39,21 @@ internal sealed record CheckLocation(
     Timeline Timeline,
     IReadOnlyList<string> Expected,
     IReadOnlyList<string>? KnownFolders
-) : BackupDirective;
+) : BackupDirective
+{
+    /// <summary>The tasks whose checkpoints must be restorable from the location.</summary>
+    public IReadOnlyList<LogBackupRecord> LogBackups { get; init; } = [];
+
+    /// <summary>The location with each key that all PD nodes must have. Null if no probe is due.</summary>
+    public IReadOnlyList<BackupScheduleSpec>? Probes { get; init; }
+}
 
 /// <param name="Status">Null if the directories are the known ones.</param>
-internal sealed record LocationChecked(string Location, IReadOnlyList<string> Folders, BackupLocationStatus? Status);
+internal sealed record LocationChecked(string Location, IReadOnlyList<string> Folders, BackupLocationStatus? Status)
+{
+    /// <summary>Why the probes have failed; empty if they have passed, and null if none was due.</summary>
+    public string? Unshared { get; init; }
+}
 
 /// <summary>
 /// Asks to run a log backup task from its checkpoint. The node reports <see cref="LogBackupEnded"/> in any case.

@@ -154,7 +154,12 @@ internal sealed class BackupScheduler(
         )
         {
             _running.Add(schedule.Current.Name, new Attempt(schedule.Spec.Name, new BackupRunProgress()));
-            orders.Add(new StartBackup(schedule.Current.Name, schedule.Spec, SeriesOf(schedule.Spec, wall)));
+            orders.Add(
+                new StartBackup(schedule.Current.Name, schedule.Spec, SeriesOf(schedule.Spec, wall))
+                {
+                    HasEarlierBackup = schedule.LastGood is not null,
+                }
+            );
         }
 
         return orders;

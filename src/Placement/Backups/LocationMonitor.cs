@@ -12,6 +12,7 @@ namespace TiKvActors.Placement.Backups;
 internal sealed class LocationMonitor(ClusterInfo cluster, TimelineTable timeline)
 {
     private const long ListIntervalMillis = 10_000;
+    private const long ProbeIntervalMillis = 30_000;
     private const long ReadIntervalMillis = 600_000;
 
     private readonly SortedDictionary<string, Entry> _locations = new(StringComparer.Ordinal);
@@ -28,7 +29,7 @@ internal sealed class LocationMonitor(ClusterInfo cluster, TimelineTable timelin
 
     public List<CheckLocation> TakeOrders(
         IReadOnlyCollection<BackupScheduleRecord> schedules,
-        IEnumerable<LogBackupRecord> logBackups,
+        IReadOnlyCollection<LogBackupRecord> logBackups,
         long wall
     )
     {
@@ -41,13 +42,18 @@ internal sealed class LocationMonitor(ClusterInfo cluster, TimelineTable timelin
         var orders = new List<CheckLocation>();
         foreach (var (location, entry) in _locations.Where(pair => wall >= pair.Value.ListAt))
         {
-            var completed = schedules.Where(s => s.Spec.Location == location).SelectMany(CompletedBy);
-            var expected = completed.Select(run => run.Name).Distinct().ToList();
+            var ownSchedules = schedules.Where(s => s.Spec.Location == location).ToList();
+            var ownTasks = logBackups.Where(task => task.Spec.Location == location).ToList();
+            var expected = ownSchedules.SelectMany(CompletedBy).Select(run => run.Name).Distinct().ToList();
             var mustRead = wall >= entry.ReadAt || !expected.SequenceEqual(entry.Expected);
             entry.Expected = expected;
             entry.ListAt = long.MaxValue;
             orders.Add(
                 new CheckLocation(location, cluster.Id, timeline.Read(), expected, mustRead ? null : entry.Folders)
+                {
+                    LogBackups = ownTasks.FindAll(task => task.Progress.RestorableFrom != 0),
+                    Probes = wall >= entry.ProbeAt ? PlacesOf(ownSchedules, ownTasks, wall) : null,
+                }
             );
         }
 
@@ -61,6 +67,19 @@ internal sealed class LocationMonitor(ClusterInfo cluster, TimelineTable timelin
         return PdDecision.Reply(cluster.OkHeader());
     }
 
+    /// <summary>Returns what the probes must find. A new schedule or task was probed when it was created.</summary>
+    private static List<BackupScheduleSpec> PlacesOf(
+        List<BackupScheduleRecord> schedules,
+        List<LogBackupRecord> tasks,
+        long wall
+    )
+    {
+        var createdBy = wall - ProbeIntervalMillis;
+        var ofSchedules = schedules.Where(s => !s.IsPaused && s.AddedAt <= createdBy).Select(s => s.Spec);
+        var ofTasks = tasks.Where(t => !t.IsPaused && t.CreatedAt <= createdBy).Select(t => t.Spec.ToPlace());
+        return [.. ofSchedules.Concat(ofTasks).DistinctBy(place => (place.KeyFile, place.KeyVariable))];
+    }
+
     private static IEnumerable<BackupRun> CompletedBy(BackupScheduleRecord schedule) =>
         schedule.History.Prepend(schedule.LastGood).Where(run => run is { IsComplete: true });
 
@@ -72,6 +91,8 @@ internal sealed class LocationMonitor(ClusterInfo cluster, TimelineTable timelin
         /// <summary>From when a check reads the manifests even if the directories are the same.</summary>
         public long ReadAt { get; private set; }
 
+        public long ProbeAt { get; private set; }
+
         public IReadOnlyList<string> Expected { get; set; } = [];
 
         public IReadOnlyList<string> Folders { get; private set; } = [];
@@ -81,13 +102,21 @@ internal sealed class LocationMonitor(ClusterInfo cluster, TimelineTable timelin
         public void Note(LocationChecked report, long wall)
         {
             ListAt = wall + ListIntervalMillis;
-            if (report.Status is not { } found)
-                return;
-            var hasFailed = found.Error.Length > 0;
-            // A directory gets its manifest after it has appeared, so a change is read twice.
-            ReadAt = hasFailed || !report.Folders.SequenceEqual(Folders) ? wall : wall + ReadIntervalMillis;
-            Folders = report.Folders;
-            Status = hasFailed ? new BackupLocationStatus(Status ?? found) { Error = found.Error } : found;
+            var unshared = report.Unshared ?? Status?.Unshared ?? "";
+            if (report.Unshared is "")
+                ProbeAt = wall + ProbeIntervalMillis;
+            if (report.Status is { } found)
+            {
+                var hasFailed = found.Error.Length > 0;
+                // A directory gets its manifest after it has appeared, so a change is read twice.
+                var readsAgain = hasFailed || found.Unrestorable.Count > 0 || !report.Folders.SequenceEqual(Folders);
+                ReadAt = readsAgain ? wall : wall + ReadIntervalMillis;
+                Folders = report.Folders;
+                Status = hasFailed ? new BackupLocationStatus(Status ?? found) { Error = found.Error } : found;
+            }
+
+            if (Status is not null)
+                Status = new BackupLocationStatus(Status) { Unshared = unshared };
         }
     }
 }

@@ -86,6 +86,28 @@ public sealed class BackupAttemptTests
         Assert.Equal(new BackupRun { IsComplete = true, Error = $"{BackupAttempt.NotShared} (b:1)" }, await RunAsync());
     }
 
+    [Theory]
+    [InlineData(false, null, false)]
+    [InlineData(true, "b:1", false)]
+    [InlineData(true, null, true)]
+    public async Task Directory_without_the_earlier_backups_is_used_only_if_it_is_shared_and_not_empty(
+        bool hasOthers,
+        string? probeProblem,
+        bool isUsed
+    )
+    {
+        var spec = new BackupScheduleSpec(_order.Spec) { Location = Path.GetTempPath() };
+        var order = _order with { Spec = spec, HasEarlierBackup = true };
+        _location.ProbeProblem = probeProblem;
+        _location.Backups.Clear();
+        if (hasOthers)
+            _location.Backups.Add(new StoredBackup("manual", IsComplete: true));
+
+        var outcome = await new BackupAttempt(_location, order, CancellationToken.None).RunAsync(_ => { });
+
+        Assert.Equal(isUsed, outcome.IsComplete);
+    }
+
     private Task<BackupRun> RunAsync() =>
         new BackupAttempt(_location, _order, CancellationToken.None).RunAsync(_ => { });
 

@@ -93,7 +93,7 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
 
         var log = await cluster.TryAsync("backup", "log", "start", local);
         Assert.Contains("the PD nodes don't share the directory", log.Error);
-        Assert.Empty(Directory.GetFileSystemEntries(_folder.Path));
+        await Eventually.TrueAsync(() => Directory.GetFileSystemEntries(_folder.Path) is [], "no probe is left");
     }
 
     [Fact]

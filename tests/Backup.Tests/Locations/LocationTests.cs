@@ -191,6 +191,7 @@ public sealed class LocationTests : IDisposable
                 Name = name,
                 Keyspace = keyspace,
             },
+            new LogEndCheck(tasks: [], now: default),
             (_, found) => Task.FromResult(found.Summary),
             default
         );

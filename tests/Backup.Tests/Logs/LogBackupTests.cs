@@ -179,7 +179,7 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
 
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Lost_files_shorten_the_window_and_the_log_backup_begins_again()
+    public async Task Lost_files_are_diagnosed_and_the_log_backup_begins_again_unless_its_whole_log_is_gone()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await cluster.RunAsync(0, "backup", "log", "start", $"{Location}", name, "--keyspace", name);
@@ -190,14 +190,28 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
         Directory.Delete(Path.Combine($"{Location}", log, "rows"), recursive: true);
         Assert.Empty((await Location.ListLogsAsync())[0].Windows);
 
-        Directory.Delete($"{Location}", recursive: true);
+        await Location.DeleteAsync(Assert.Single(await Location.ListAsync()).Name);
+        await Eventually.TrueAsync(
+            async () => $"{(await client.Admin.Monitoring.GetReportAsync()).Findings}".Contains(log),
+            "the diagnosis names the log"
+        );
+        await cluster.RunAsync(0, "backup", "log", "pause", name);
+        await cluster.RunAsync(0, "backup", "log", "resume", name);
         await Eventually.TrueAsync(
             async () => (await client.Admin.LogBackups.GetAsync(name))!.GapReason is not null,
             "the task reports a gap"
         );
         await ReachesPresentAsync(client, name);
-        await client.Admin.LogBackups.RemoveAsync(name);
         await cluster.RunAsync(0, "backup", "compare", $"{Location}", "--to", "latest");
+
+        await cluster.RunAsync(0, "backup", "log", "pause", name);
+        Directory.Delete($"{Location}", recursive: true);
+        await cluster.RunAsync(0, "backup", "log", "resume", name);
+        await Eventually.TrueAsync(
+            async () => (await client.Admin.LogBackups.GetAsync(name))!.Error?.Contains("backup log stop") == true,
+            "the task says how to begin a new log"
+        );
+        await client.Admin.LogBackups.RemoveAsync(name);
     }
 
     [Fact]

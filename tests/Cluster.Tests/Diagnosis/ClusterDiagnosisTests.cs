@@ -175,6 +175,26 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void Running_log_is_a_warning_if_its_location_is_not_shared_or_its_end_cannot_be_restored()
+    {
+        var location = new BackupLocationStatus { Location = "/backups" };
+        var record = new LogBackupRecord
+        {
+            Spec = new LogBackupSpec { Name = "log", Location = location.Location },
+            Progress = new LogBackupProgress { RestorableFrom = 1, Checkpoint = 2 },
+        };
+        var task = new LogBackupStatus { Record = record, State = LogBackupStatus.Types.State.Running };
+        _report.BackupSchedules = new ListBackupSchedulesResponse { Locations = { location } };
+        _report.LogBackups = new ListLogBackupsResponse { LogBackups = { task } };
+        Assert.Empty(Diagnose());
+        location.Unshared = "n2 lacks it";
+        Assert.Contains("n2 lacks it", Single(Severity.Warning, "backups").Remedy);
+        location.Unshared = "";
+        location.Unrestorable["log"] = "a file is missing";
+        Assert.Contains("can't be restored", Single(Severity.Warning, "backups").Problem);
+    }
+
+    [Fact]
     public void Import_without_progress_for_five_minutes_is_a_warning()
     {
         _report.Imports = new ListImportsResponse { NowMillis = 299_000, Imports = { new Import { Id = 7 } } };

@@ -50,10 +50,14 @@ internal sealed class LogBackupJob(
     /// <summary>The interval of the <see cref="CheckpointUnblocker"/>.</summary>
     public TimeSpan UnblockInterval { get; init; } = TimeSpan.FromMinutes(5);
 
+    /// <summary>Returns why the PD nodes don't share the location; null if none objects.</summary>
+    public Func<CancellationToken, Task<string?>> ProbeAsync { get; init; } = _ => Task.FromResult<string?>(null);
+
     /// <summary>Runs until it is cancelled or fails.</summary>
     public async Task RunAsync(CancellationToken cancellation)
     {
         await cluster.Connection.OpenAsync(cancellation);
+        await CheckLocationAsync(cancellation);
         var keys = await FindKeysAsync(cancellation);
         for (var gapReason = await ChooseLogAsync(cancellation); ; )
         {
@@ -91,6 +95,30 @@ internal sealed class LogBackupJob(
                 await _log.Rows.DeleteUnlistedAsync();
             }
         }
+    }
+
+    /// <summary>
+    /// Checks that this node sees the log that the task has written so far. A share that isn't mounted looks like one
+    /// whose log was deleted, so only an administrator may begin a new log there.
+    /// </summary>
+    private async Task CheckLocationAsync(CancellationToken cancellation)
+    {
+        if (_progress.Checkpoint == 0)
+            return;
+        var log = location.LogOf(LogFiles.NameOf(task, _progress.LogNumber), key: null);
+        var (segments, problems) = await log.ReadSegmentsAsync(cancellation);
+        if (segments.Count + problems.Count == 0)
+            throw new BackupException(
+                $"PD's node doesn't see log {log}: mount the shared storage there. "
+                    + $"If the log was deleted, run tkv backup log stop {task.Spec.Name}, and start a new one"
+            );
+        if (segments.Exists(segment => segment.To >= _progress.Checkpoint))
+            return;
+        // Either the end of the log is lost, which leaves a gap, or this is a copy on the node's own disk.
+        if (await ProbeAsync(cancellation) is { } problem)
+            throw new BackupException(
+                $"log {log} lacks its last checkpoint on PD's node, and the PD nodes don't share it ({problem})"
+            );
     }
 
     /// <summary>
@@ -204,6 +232,9 @@ internal sealed class LogBackupJob(
                 yield break;
             if (!isDue && change == PendingImports.Change.None)
                 continue;
+            // The watch may have waited for a long time. At later checkpoints, the writer looks for its own segment.
+            if (written is null)
+                await CheckLocationAsync(cancellation);
             written = Stopwatch.StartNew();
             var (summary, content) = await BackupPlan.CreateAsync(cluster, _options, cancellation);
             var timeline = await cluster.MarkAsync(cancellation);

@@ -18,6 +18,7 @@ internal static class PointInTimeRestore
     public static async Task<T> UseAsync<T>(
         BackupLocation location,
         RestoreOptions options,
+        LogEndCheck endCheck,
         Func<IBackupDataFiles, Manifest, Task<T>> use,
         CancellationToken cancellation
     )
@@ -27,6 +28,8 @@ internal static class PointInTimeRestore
         if (!options.Kinds.HasFlag(KeyKinds.Transactional))
             throw new InvalidRequestException("a log has no raw keys: restore those from a full backup");
         var (chosen, timestamp) = Choose(location, await location.ReadLogsAsync(cancellation), options);
+        if (options.ToTimestamp == ulong.MaxValue)
+            endCheck.Run(chosen, timestamp, options.OnNotice);
         var name = chosen.Name;
         var backup = chosen.FindBase(timestamp)!;
         options.OnNotice?.Invoke(

@@ -23,6 +23,9 @@ internal sealed class BackupWorkerService(ActorBridge actors, Lazy<TikvClient> c
     public override Task<WorkerCapacity> ProbeLocation(LocationProbe request, ServerCallContext context) =>
         UseAsync(request.Backup, async files =>
         {
+            // Each probe of PD has a directory with a new name.
+            var name = BackupFiles.IsProbeName(files.Name) ? "" : files.Name;
+            audit.RecordProbe(CallerIdentification.Of(context.GetHttpContext()), new(request.Backup) { Name = name });
             if (request.File is null)
                 return await ProbePdNodesAsync(request.Backup, context.CancellationToken);
             await files.ReadRowsAsync(request.File.ToFile(), context.CancellationToken);
