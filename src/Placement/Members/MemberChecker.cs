@@ -1,6 +1,5 @@
 using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Rules;
-using TiKvActors.Placement.Tables;
 using TiKvActors.Placement.Versions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Common;
