@@ -118,14 +118,14 @@ public sealed class ImportTests(SharedPlayground cluster) : BackupTestBase
         var (_, notices) = await ImportAsync(
             0,
             "bulk",
-            "# tkv export: escaped\nc\tfirst\na\t1\n\nc\tlast\nb\\x00\t2\n"
+            "# tkv export: escaped\nc\tfirst\na\t1\n\nc\tlast\nb\\x00\t2\n# tkv export: end\n"
         );
         Assert.Contains("line 5 replaces line 2", notices);
         Assert.Contains("not empty", (await ImportAsync(1, "bulk", "0\t1\nz\t1\n")).Error);
         await ImportAsync(0, "auto", "a\tonline\n");
 
         Assert.Equal(
-            "# tkv export: escaped\na\tonline\nb\\x00\t2\nc\tlast\n",
+            "# tkv export: escaped\na\tonline\nb\\x00\t2\nc\tlast\n# tkv export: end\n",
             (await cluster.RunAsync(0, kind, "export", "--keyspace", name)).Output
         );
 

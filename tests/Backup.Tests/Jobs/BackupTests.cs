@@ -296,7 +296,7 @@ public sealed class BackupTests(SharedPlayground cluster) : BackupTestBase
         await AbandonAsync(client, await KeyInAsync(client, name, "0"), await KeyInAsync(client, name, "d"));
 
         Assert.Equal(
-            "# tkv export: escaped\na\told\nb\told\nc\told\n",
+            "# tkv export: escaped\na\told\nb\told\nc\told\n# tkv export: end\n",
             (await cluster.RunAsync(0, "txn", "export", "--at", past, "--keyspace", name)).Output
         );
         var (output, _) = await cluster.RunAsync(

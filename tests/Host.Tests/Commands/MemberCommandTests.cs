@@ -42,7 +42,7 @@ public sealed class MemberCommandTests
         var slow = await RunAsync("add", "4", "127.0.0.1:1", "--timeout", "3");
         Assert.Equal(1, slow.ExitCode);
         Assert.Contains("waits until the node at 127.0.0.1:1 takes it", slow.Error, StringComparison.Ordinal);
-        Assert.Contains("the group continues it in the background", slow.Error, StringComparison.Ordinal);
+        Assert.Contains("it continues in the background", slow.Error, StringComparison.Ordinal);
 
         var removed = await RunAsync("remove", "4");
         Assert.Equal(0, removed.ExitCode);
