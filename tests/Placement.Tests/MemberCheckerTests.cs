@@ -10,7 +10,8 @@ using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 namespace TiKvActors.Placement.Tests;
 
 /// <summary>
-/// Tests PD's decisions about the meta group. Node N has store N and the address nN:1, and the first three have members.
+/// Tests PD's decisions about the meta group.
+/// Node N has store N and the address nN:1, and the first three have members.
 /// </summary>
 public sealed class MemberCheckerTests
 {

@@ -43,7 +43,9 @@ internal sealed class ActorTls(Func<NodeCertificates> current) : Setup
         Of(system.Settings)?.Current.Own.TargetCertificate
         ?? system.Settings.Setup.Get<DotNettySslSetup>().Value?.Certificate;
 
-    /// <summary>Returns why other nodes will refuse the certificate that the node shows at present; else null.</summary>
+    /// <summary>
+    /// Returns why other nodes will refuse the certificate that the node shows at present; else null.
+    /// </summary>
     internal static string? FindOwnProblem(ActorSystem system)
     {
         if (CertificateOf(system) is not { } own)

@@ -57,10 +57,9 @@ internal static class RedundancyChecks
             );
         }
 
-        if (!outage.HasNodes && (CheckPdSize(report, layout) ?? TooSmall(report, layout)) is { } small)
-            yield return small;
-        if (!outage.HasNodes && CheckPdSites(report, layout) is { } crowded)
-            yield return crowded;
+        var weakness = CheckPdSize(report, layout) ?? TooSmall(report, layout) ?? CheckPdSites(report, layout);
+        if (!outage.HasNodes && weakness is not null)
+            yield return weakness;
         if (incomplete == 0 && CheckRuleCounts(replication.Replicas, layout) is { } thin)
             yield return thin;
 
@@ -76,7 +75,9 @@ internal static class RedundancyChecks
             yield return Warning(CheckNames.Pd, $"PD has {Count((ulong)others.Count, "warning")}", "").Quoting(others);
     }
 
-    /// <summary>Returns a warning if PD survives fewer failures than the regions, although there are enough nodes.</summary>
+    /// <summary>
+    /// Returns a warning if PD survives fewer failures than the regions, although there are enough nodes.
+    /// </summary>
     private static Finding? CheckPdSize(ClusterReport report, ClusterLayout layout)
     {
         var needed = MetaMemberCounts.NeededFor(report.Replication.Replicas);
@@ -100,7 +101,7 @@ internal static class RedundancyChecks
             NeededSite(report.Nodes.Where(n => set.StoreIds.Contains(n.StoreId))) is null
         );
         var site = NeededSite(report.Nodes.Where(n => layout.PdNodes.Contains(n.Address)));
-        if (!regionsSurvive || site is null)
+        if (!regionsSurvive || string.IsNullOrEmpty(site))
             return null;
         return Warning(
             CheckNames.Redundancy,
@@ -122,7 +123,7 @@ internal static class RedundancyChecks
             return null;
         return Warning(
             CheckNames.Redundancy,
-            $"{RegionsHave((ulong)regions)} fewer than {replicas} voters, and cannot survive as many failures as others",
+            $"{RegionsHave((ulong)regions)} fewer than {replicas} voters, and survive fewer failures than others",
             "unless you can afford to lose those keys, raise the count of their rule: tkv ctl placement show"
         );
     }

@@ -10,7 +10,9 @@ internal sealed class ExportFile : IDisposable
     private readonly string _path;
     private readonly FileStream _partial;
 
-    /// <exception cref="CommandException">The file exists. After a failure, it would pass for the new export.</exception>
+    /// <exception cref="CommandException">
+    /// The file exists. After a failure, it would pass for the new export.
+    /// </exception>
     public ExportFile(string path)
     {
         if (Path.Exists(path))

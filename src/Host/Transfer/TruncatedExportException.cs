@@ -2,7 +2,9 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Transfer;
 
-/// <summary>The input ends inside an export. The import can't be resumed, because a new export has other lines.</summary>
+/// <summary>
+/// The input ends inside an export. The import can't be resumed, because a new export has other lines.
+/// </summary>
 internal sealed class TruncatedExportException()
     : CommandException(
         Terminal.ExitCode.Failed,

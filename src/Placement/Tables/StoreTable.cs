@@ -64,7 +64,9 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
 
     public Store? Find(ulong id) => _stores.GetValueOrDefault(id);
 
-    /// <summary>Returns a node's store; null if it has only tombstones. A destroyed store yields to its successor.</summary>
+    /// <summary>
+    /// Returns a node's store; null if it has only tombstones. A destroyed store yields to its successor.
+    /// </summary>
     public Store? At(string address) =>
         All.Where(s => s.Address == address && s.State != StoreState.Tombstone).MinBy(s => s.PhysicallyDestroyed);
 

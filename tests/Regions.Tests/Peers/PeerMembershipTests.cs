@@ -3,7 +3,9 @@ using TiKvActors.Protocol.RaftCmdpb;
 
 namespace TiKvActors.Regions.Tests.Peers;
 
-/// <summary>Tests which changes the leader of an idle region with five voters begins after two stores have died.</summary>
+/// <summary>
+/// Tests which changes the leader of an idle region with five voters begins after two stores have died.
+/// </summary>
 public sealed class PeerMembershipTests
 {
     private readonly PeerCluster _cluster = new(5);

@@ -310,7 +310,9 @@ internal sealed class ChangeScenario(World world)
             $"{Cluster.MemberList.Revision} {string.Join(' ', Cluster.Groups)} {_fleet.Processes.Count()}";
     }
 
-    /// <summary>Checks that a settled cluster survives what its replica count promises, or says that it doesn't.</summary>
+    /// <summary>
+    /// Checks that a settled cluster survives what its replica count promises, or says that it doesn't.
+    /// </summary>
     private void CheckTolerance()
     {
         var report = Promises.Diagnose(Cluster);

@@ -27,7 +27,8 @@ internal static class Promises
         {
             var stopped = cluster.Groups.FirstOrDefault(group => !group.WorksWithout(lost));
             World.Check(stopped is null, () =>
-                $"diagnose allows the loss of {failure}, but {stopped} needs {string.Join(" or ", lost.Select(n => n.Address))}"
+                $"diagnose allows the loss of {failure}, but {stopped} needs one of: "
+                + string.Join(", ", lost.Select(node => node.Address))
             );
         }
 

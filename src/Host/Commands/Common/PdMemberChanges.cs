@@ -7,7 +7,9 @@ using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 
 namespace TiKvActors.Host.Commands.Common;
 
-/// <summary>Changes the meta group's members for a command, or follows PD's changes, and reports the progress.</summary>
+/// <summary>
+/// Changes the meta group's members for a command, or follows PD's changes, and reports the progress.
+/// </summary>
 /// <param name="timeout">How long to wait for each step.</param>
 internal sealed class PdMemberChanges(AdminApi admin, Output output, TimeSpan timeout, CancellationToken cancellation)
 {

@@ -143,7 +143,7 @@ internal static class ClusterCommand
         var command = new Command(
             "remove",
             "Remove a node permanently, dead or alive, with its store and its PD membership\n\n"
-                + "Its data moves to other stores. If PD needs its member, PD keeps it until another node has taken over.\n"
+                + "Its data moves to other stores. If PD needs its member, another node takes that over first.\n"
                 + "The command can be interrupted and repeated. The exit status is 3 if there is no such node.\n\n"
                 + "Example: tkv ctl cluster remove 10.0.0.3:2551"
         )

@@ -28,7 +28,7 @@ internal static class ConfigCommand
         var set = new Command(
             "set",
             "Change a setting immediately; PD remembers it\n\n"
-                + "With a higher max-replicas, PD also adds PD members, up to 7, to survive as many failures as the regions.\n\n"
+                + "PD adds members, up to 7, until it survives as many failures as max-replicas promises.\n\n"
                 + "Example: tkv ctl config set region-schedule-limit 8\n"
                 + "Example: tkv ctl config set max-replicas 5 --wait"
         )
