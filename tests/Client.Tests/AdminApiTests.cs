@@ -83,6 +83,19 @@ public class AdminApiTests
     }
 
     [Fact]
+    public async Task Split_at_a_cached_boundary_is_sent_if_the_regions_have_merged_since()
+    {
+        var merged = _cluster.Regions.Single().Clone();
+        merged.RegionEpoch.Version += 2;
+        _cluster.Split("m");
+        var admin = await ConnectAsync();
+        await admin.Regions.SplitAsync(["m".B()], KeyKind.Raw);
+        _cluster.SetRegions(merged);
+        await admin.Regions.SplitAsync(["m".B()], KeyKind.Raw);
+        Assert.IsType<Protocol.Kvrpcpb.SplitRegionRequest>(Assert.Single(_cluster.KvRequests).Request);
+    }
+
+    [Fact]
     public async Task Keyspaces_are_listed_page_by_page()
     {
         var admin = await ConnectAsync();

@@ -129,6 +129,13 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionKeyConverter bo
             var group in RegionBatcher.GroupSplitKeys(keys.Select(key => RegionKeyConverter.RequestKey(space, key)))
         )
         {
+            // No request goes to a region that starts at its key, so nothing would reveal that it has merged since.
+            foreach (var key in group)
+            {
+                if (router.Cache.Find(key) is { } cached && cached.Start == key)
+                    router.Cache.Drop(cached);
+            }
+
             // Each group of keys has its own timeout.
             await new RegionBatcher(router, cluster.Environment)
                 .RunAsync(Begin(), BatchKey.Of(group), SplitAsync)
