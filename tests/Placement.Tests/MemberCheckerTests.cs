@@ -66,6 +66,25 @@ public sealed class MemberCheckerTests
     }
 
     [Fact]
+    public void Cancelled_removal_withdraws_a_successor_that_has_not_started()
+    {
+        Start(4);
+        Remove(3);
+        _members.Add(
+            new Member(Voter(4))
+            {
+                Role = Role.Waiting,
+                Responds = false,
+                Replaces = 3,
+                IsAutomatic = true,
+            }
+        );
+        Assert.StartsWith("PD waits for the new member 4", Next());
+        Ask(new CancelStoreRemovalRequest { StoreId = 3 });
+        Assert.Equal("remove 4", Next());
+    }
+
+    [Fact]
     public void Member_of_a_dead_node_goes_only_on_request()
     {
         Start(4);

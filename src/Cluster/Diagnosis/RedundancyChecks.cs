@@ -57,8 +57,10 @@ internal static class RedundancyChecks
             );
         }
 
-        var weakness = CheckPdSize(report, layout) ?? TooSmall(report, layout) ?? CheckPdSites(report, layout);
-        if (!outage.HasNodes && weakness is not null)
+        var weakness = CheckPdSize(report, layout);
+        if (!outage.HasNodes)
+            weakness ??= TooSmall(report, layout) ?? CheckPdSites(report, layout);
+        if (weakness is not null)
             yield return weakness;
         if (incomplete == 0 && CheckRuleCounts(replication.Replicas, layout) is { } thin)
             yield return thin;

@@ -47,7 +47,7 @@ internal sealed class MemberChecker(
     private bool MustLeave(Member member) =>
         member.IsRetiring || view.Stores.At(member.Address) is { State: StoreState.Offline };
 
-    /// <summary>Returns whether the member can go without a successor, because it will never vote.</summary>
+    /// <summary>Returns whether the member can go without a successor, because it does not vote.</summary>
     private bool IsUseless(Member member)
     {
         var store = view.Stores.At(member.Address);
@@ -55,9 +55,10 @@ internal sealed class MemberChecker(
             return true;
         if (member.Role is not (Role.Waiting or Role.Learner) || _present.Exists(m => m.Replaces == member.Id))
             return false;
-        // PD withdraws its own choice if the node has failed since, so that it can choose another one.
+        // PD withdraws its own choice if the node has failed since, or the removal behind it was cancelled.
+        var isCancelled = _present.Exists(m => m.Id == member.Replaces && !MustLeave(m));
         var hasFailed = store is null || !view.Stores.IsAlive(store.Id, view.Now) || MayRunPd(member.Address) == false;
-        return MustLeave(member) || (member is { IsAutomatic: true, Responds: false } && hasFailed);
+        return MustLeave(member) || (member is { IsAutomatic: true, Responds: false } && (hasFailed || isCancelled));
     }
 
     /// <summary>The second of two members has finished joining as a learner: it stands by for a third.</summary>
@@ -91,7 +92,7 @@ internal sealed class MemberChecker(
         if (FindNodeToUpgrade() is { } old)
         {
             return versions.ReportOf(old) is null
-                ? new MemberStep($"PD waits for {old} to report its release")
+                ? new MemberStep($"PD has yet to hear from {old}")
                 : new MemberStep($"{need}, and adds none until {old} is upgraded") { IsStuck = true };
         }
 

@@ -132,7 +132,7 @@ internal sealed class PdMemberChanges(AdminApi admin, Output output, TimeSpan ti
             { Role: Role.Learner, Removed: false, Responds: false } m =>
                 $"member {m.Id} is a learner and does not respond",
             { Role: Role.Learner, Removed: false } m => $"member {m.Id} is a learner and is catching up",
-            { Removed: true } m => $"member {m.Id} is about to be removed",
+            { Removed: true } m => $"member {m.Id} is removed as soon as a majority of the other voters responds",
             { Role: Role.Voter } m => $"member {m.Id} is a voter; the member that it replaces is about to be removed",
             { } m => $"member {m.Id} is about to become a voter",
             null => "the group does not list the member yet",
