@@ -680,13 +680,24 @@ internal sealed partial class RaftNode
     {
         if (_newReads.Count == 0 || !HasCommittedInTerm)
             return;
-        _round++;
+        var round = StartRound();
         foreach (var read in _newReads)
-            _roundReads.Enqueue((_round, new ReadState(read, CommittedIndex)));
+            _roundReads.Enqueue((round, new ReadState(read, CommittedIndex)));
         _newReads.Clear();
+        ConfirmRounds();
+    }
+
+    /// <summary>
+    /// Sends a heartbeat to every follower. One whose <see cref="FollowerStatus.AckedRound"/> reaches the result in
+    /// this term was alive after this call.
+    /// </summary>
+    public ulong StartRound()
+    {
+        Invariant.Check(IsLeader, $"only a leader sends heartbeats (term {Term}, {_config.Name})");
+        _round++;
         foreach (var peer in _progress.Values.Where(p => p.Id != Id))
             SendHeartbeat(peer);
-        ConfirmRounds();
+        return _round;
     }
 
     private ByteString EncodeRound()

@@ -157,7 +157,8 @@ internal sealed partial class RaftNode
                         p.Match,
                         p.Next,
                         Math.Max(p.PendingSnapshot, IsReachable(p) ? p.DeliveredSnapshot : 0),
-                        SilenceOf(p)
+                        SilenceOf(p),
+                        p.AckedRound
                     )),
             ]
             : [];
@@ -591,6 +592,7 @@ internal sealed partial class RaftNode
 /// The number of quorum checks that the follower has missed; at least 3 if its store is unresponsive. There is one
 /// check in each election timeout.
 /// </param>
+/// <param name="AckedRound">The last <see cref="RaftNode.StartRound"/> to which the follower has responded.</param>
 internal readonly record struct FollowerStatus(
     ulong Id,
     bool IsLearner,
@@ -598,7 +600,8 @@ internal readonly record struct FollowerStatus(
     ulong MatchIndex,
     ulong NextIndex,
     ulong PendingSnapshotIndex,
-    int SilentChecks
+    int SilentChecks,
+    ulong AckedRound
 )
 {
     public bool RecentlyActive => SilentChecks == 0;

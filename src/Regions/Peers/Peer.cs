@@ -85,7 +85,7 @@ internal sealed class Peer
         Removal = new StalePeerDetector(Replica, Raft, Requests);
         Split = new PeerSplit(Replica, Validator, Requests.Proposer);
         Merge = new PeerMerge(Replica, Raft, Validator, Requests.Proposer, Removal, initial.Merge);
-        Membership = new PeerMembership(Replica, Raft, Requests.Proposer, Merge, Liveness, Storage.Segments);
+        Membership = new PeerMembership(Replica, Raft, Validator, Requests.Proposer, Merge, Liveness, Storage.Segments);
         Compaction = new LogCompaction(Replica, Raft, Storage.Segments, Merge, store.RaftLogSpace);
         FollowerSpace = new FollowerSpace(Replica, Raft, Liveness, Storage.Segments, Requests.Proposer, Merge, store);
     }
@@ -163,6 +163,7 @@ internal sealed class Peer
     {
         Liveness.StepDown();
         _backlog.Stop();
+        Membership.Stop();
         Requests.FailAll(reason);
     }
 
@@ -316,6 +317,8 @@ internal sealed class Peer
             IncomingSnapshot.OnAnnounced(message, now);
         else if (!Requests.Reads.TryStep(message.Message, now))
             Raft.Step(message.Message, now);
+        if (message.Message.MsgType == MessageType.MsgHeartbeatResponse)
+            Membership.CheckWaiting();
         if (message.SnapshotIsUrgent && IncomingSnapshot.IsPulling)
             Replica.Out.ExpeditePull = true;
     }
@@ -350,10 +353,9 @@ internal sealed class Peer
         ReleaseThrottled(now);
         Removal.CheckLeaderSilence(IncomingSnapshot.IsPulling);
         Transfer.Tick();
+        Membership.Tick();
         if (IsLeader)
         {
-            Membership.LeaveJointConfiguration();
-            Membership.Recover();
             Requests.Scheduler.ProposeLongLivedLocks();
             Compaction.Tick();
         }

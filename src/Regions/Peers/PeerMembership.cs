@@ -20,6 +20,7 @@ namespace TiKvActors.Regions.Peers;
 internal sealed class PeerMembership(
     Replica replica,
     RaftNode raft,
+    RequestValidator validator,
     Proposer proposer,
     PeerMerge merge,
     PeerLiveness liveness,
@@ -31,7 +32,9 @@ internal sealed class PeerMembership(
 
     private IReadOnlyCollection<ulong> _lostStores = [];
 
-    public bool NeedsTicks => raft.IgnoredMembers.Count > 0 || (raft.IsLeader && raft.IsJoint);
+    private WaitingChange? _waiting;
+
+    public bool NeedsTicks => _waiting is not null || raft.IgnoredMembers.Count > 0 || (raft.IsLeader && raft.IsJoint);
 
     /// <summary>
     /// Returns the followers that don't respond or have not caught up. An idle one responds as long as its store does.
@@ -49,18 +52,69 @@ internal sealed class PeerMembership(
             .Select(f => f.Id);
     }
 
-    /// <summary>Proposes a change, unless it is invalid or would leave the region without a live majority.</summary>
+    /// <summary>
+    /// Proposes a change, unless it is invalid or would leave the region without a live majority. A dead store counts
+    /// as responsive for an election timeout, so a change of the voters first waits for a round of heartbeats.
+    /// </summary>
     public void Submit(ChangePeersRequest request)
+    {
+        if (CheckChange(request, minRound: 0) is { } error)
+            replica.Reply(request, RegionErrors.Other(error));
+        else if (CheckChange(request, minRound: ulong.MaxValue) is null)
+            proposer.ProposeConfChange(request, request.Changes);
+        else if (_waiting is not null)
+            replica.Reply(request, replica.ErrorOf(Refusal.ConfChangePending, 0));
+        else
+            _waiting = new WaitingChange(request, raft.Term, raft.StartRound());
+    }
+
+    /// <summary>Proposes the waiting change if enough followers have responded, or refuses it if it can't begin.</summary>
+    public void CheckWaiting()
+    {
+        if (_waiting is not { } waiting)
+            return;
+        var error = raft.Term == waiting.Term ? validator.Check(waiting.Request) : replica.NotLeader();
+        if (error is null && CheckChange(waiting.Request, waiting.Round) is { } reason)
+        {
+            if (waiting.Ticks < replica.Config.Raft.TimeoutTicks)
+                return;
+            error = RegionErrors.Other(reason);
+        }
+
+        _waiting = null;
+        if (error is null)
+            proposer.ProposeConfChange(waiting.Request, waiting.Request.Changes);
+        else
+            replica.Reply(waiting.Request, error);
+    }
+
+    public void Tick()
+    {
+        _waiting?.Ticks += 1;
+        CheckWaiting();
+        if (!raft.IsLeader)
+            return;
+        LeaveJointConfiguration();
+        Recover();
+    }
+
+    /// <summary>Refuses the waiting change, because the peer stops.</summary>
+    public void Stop()
+    {
+        if (_waiting is { } waiting)
+            replica.Reply(waiting.Request, RegionErrors.NotLeader(replica.Region.Id, null));
+        _waiting = null;
+    }
+
+    /// <param name="minRound">Followers count only if they have responded to this round of heartbeats.</param>
+    private string? CheckChange(ChangePeersRequest request, ulong minRound)
     {
         var lagging = FindLagging().ToList();
         var available = raft
-            .Followers.Select(f => f.Id)
-            .Where(id => !lagging.Contains(id) && !liveness.IsHung(id))
+            .Followers.Where(f => f.AckedRound >= minRound && !lagging.Contains(f.Id) && !liveness.IsHung(f.Id))
+            .Select(f => f.Id)
             .Append(replica.Self.Id);
-        if (RegionTransitions.CheckChange(replica.Region, request.Changes, [.. available]) is { } error)
-            replica.Reply(request, RegionErrors.Other(error));
-        else
-            proposer.ProposeConfChange(request, request.Changes);
+        return RegionTransitions.CheckChange(replica.Region, request.Changes, [.. available]);
     }
 
     /// <summary>Proposes a step that needs no live majority: the end of a joint configuration, or a recovery.</summary>
@@ -74,7 +128,7 @@ internal sealed class PeerMembership(
     /// Leaves a joint configuration. Every leader does so, also one that was elected after the region had entered it.
     /// If all incoming voters are on lost stores, the outgoing voters stay. Otherwise no voter would be left.
     /// </summary>
-    public void LeaveJointConfiguration()
+    private void LeaveJointConfiguration()
     {
         if (!raft.IsJoint)
             return;
@@ -120,7 +174,7 @@ internal sealed class PeerMembership(
     /// <summary>
     /// Takes the leader's next step: raises the region's version, becomes a voter, or removes an ignored peer.
     /// </summary>
-    public void Recover()
+    private void Recover()
     {
         // A region that is about to merge keeps its peers and its version. The merge will be rolled back.
         if (raft.IgnoredMembers.Count == 0 || replica.IsMerging || merge.IsStepPending)
@@ -141,5 +195,11 @@ internal sealed class PeerMembership(
     {
         var change = new ChangePeerRequest { ChangeType = type, Peer = peer };
         Propose(new ChangePeerV2Request { Changes = { change } });
+    }
+
+    /// <summary>A change that waits for the responses to a round of heartbeats.</summary>
+    private sealed record WaitingChange(ChangePeersRequest Request, ulong Term, ulong Round)
+    {
+        public int Ticks { get; set; }
     }
 }

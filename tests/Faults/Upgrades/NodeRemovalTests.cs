@@ -8,7 +8,7 @@ namespace TiKvActors.Faults.Upgrades;
 public sealed class NodeRemovalTests(ITestOutputHelper print)
 {
     [Fact]
-    public async Task Fewer_replicas_just_after_two_deaths_keep_the_live_voters()
+    public async Task Fewer_replicas_just_after_two_deaths_keep_a_live_majority()
     {
         await using var cluster = await StartAsync(5);
         await cluster.RunAsync(["ctl", "region", "split", .. "bcdefghi".Select(key => $"{key}")]);
@@ -23,7 +23,9 @@ public sealed class NodeRemovalTests(ITestOutputHelper print)
         foreach (var status in await tikv.Admin.Regions.ListAsync())
         {
             var voters = status.Region.Peers.Where(p => p.Role == Protocol.Metapb.PeerRole.Voter);
-            Assert.Equal(live.Order(), voters.Select(p => p.StoreId).Order());
+            Assert.Equal(3, voters.Count());
+            // In the first second PD can't tell the dead voters from the live ones, so it may keep one of them.
+            Assert.InRange(voters.Count(p => live.Contains(p.StoreId)), 2, 3);
         }
 
         foreach (var key in "abcdefghi")

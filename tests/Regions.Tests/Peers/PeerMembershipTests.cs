@@ -62,6 +62,16 @@ public sealed class PeerMembershipTests
     }
 
     [Fact]
+    public void Leader_keeps_a_voter_that_the_majority_needs_before_it_has_noticed_a_death()
+    {
+        Assert.Null(Change((ConfChangeType.RemoveNode, _dead[0])));
+        Assert.Null(Change((ConfChangeType.RemoveNode, _dead[1])));
+        _cluster.CutOff(_live[1].StoreId);
+        Assert.Contains("would have no majority", Change((ConfChangeType.AddLearnerNode, _live[0])));
+        Assert.Equal(3, _leader.Peer.Region.Peers.Count(p => p.Role == Protocol.Metapb.PeerRole.Voter));
+    }
+
+    [Fact]
     public void Followers_on_dead_stores_are_pending_so_that_PD_drops_them_first() =>
         Assert.Equal(_dead, _leader.Peer.Region.Peers.Where(p => _leader.Peer.Raft.IsPending(p.Id)));
 
@@ -72,6 +82,7 @@ public sealed class PeerMembershipTests
             [.. changes.Select(c => new ChangePeerRequest { ChangeType = c.Type, Peer = c.Peer })]
         );
         _cluster.Submit(_leader, request);
+        _cluster.Tick(20);
         return request.Outcome.Error?.Message;
     }
 }
