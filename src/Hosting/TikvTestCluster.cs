@@ -95,8 +95,8 @@ public sealed class TikvTestCluster : IAsyncDisposable
     /// <summary>Asks PD without connecting the whole client, whose options may name this very keyspace.</summary>
     private async Task CreateKeyspaceAsync(string name, CancellationToken cancellationToken)
     {
-        var pd = Client.Cluster.Pd;
-        var call = Client.Cluster.Start(
+        var pd = Client.Connection.Pd;
+        var call = Client.Connection.Start(
             new CallDescription($"creation of keyspace {name}"),
             RetrySafety.IdempotentWrite,
             cancellationToken

@@ -63,7 +63,7 @@ public sealed class ServicesTests
     public void Configuration_sets_the_options(params string[] settings)
     {
         using var host = NewHost(services => services.AddTikvClient(Section(settings)));
-        var options = host.Services.GetRequiredService<TikvClient>().Cluster.Environment.Options;
+        var options = host.Services.GetRequiredService<TikvClient>().Connection.Environment.Options;
         Assert.Equal(("pd1", 7u), (options.Endpoints, options.KeyspaceId?.Value));
     }
 

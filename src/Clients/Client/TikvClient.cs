@@ -58,9 +58,9 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
 
     internal TikvClient(TikvClientOptions options, Func<TikvClientOptions, ITransport> startTransport)
     {
-        Cluster = new ClusterConnection(options.Copy(), startTransport);
-        TxnContext = new TxnContext(Cluster);
-        Raw = new RawClient(Cluster);
+        Connection = new ClusterConnection(options.Copy(), startTransport);
+        TxnContext = new TxnContext(Connection);
+        Raw = new RawClient(Connection);
         Transactions = new TransactionClient(TxnContext);
     }
 
@@ -71,9 +71,9 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     public ITransactionClient Transactions { get; }
 
     /// <summary>Manages keyspaces, grants, backup schedules and more.</summary>
-    public AdminApi Admin => new(Cluster);
+    public AdminApi Admin => new(Connection);
 
-    internal ClusterConnection Cluster { get; }
+    internal ClusterConnection Connection { get; }
 
     internal TxnContext TxnContext { get; }
 
@@ -99,9 +99,9 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
         options ??= new WatchOptions();
         options.Check(range);
         return new Watcher(
-            Cluster,
+            Connection,
             Transactions,
-            () => options.Raw ? WatchedKeys.Of(Cluster.Keys, range) : WatchedKeys.OfTransactions(Cluster, range),
+            () => options.Raw ? WatchedKeys.Of(Connection.Keys, range) : WatchedKeys.OfTransactions(Connection, range),
             options
         ).RunAsync(cancellationToken);
     }
@@ -110,17 +110,17 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     /// <inheritdoc cref="ConnectAsync" path="/exception"/>
     public async Task<TikvApiVersion> GetApiVersionAsync(CancellationToken cancellationToken = default)
     {
-        await Cluster.OpenAsync(cancellationToken).ConfigureAwait(false);
-        return (TikvApiVersion)Cluster.Keys.ApiVersion;
+        await Connection.OpenAsync(cancellationToken).ConfigureAwait(false);
+        return (TikvApiVersion)Connection.Keys.ApiVersion;
     }
 
     /// <summary>Reads the cluster's clock, which converts between timestamps and wall-clock times.</summary>
     public async Task<ClusterClock> GetClockAsync(CancellationToken cancellationToken = default)
     {
-        var call = await Cluster
+        var call = await Connection
             .StartAsync("reading the clock", RetrySafety.Read, cancellationToken)
             .ConfigureAwait(false);
-        return await Cluster.Timeline.GetClockAsync(call).ConfigureAwait(false);
+        return await Connection.Timeline.GetClockAsync(call).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -143,7 +143,7 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
         var client = create();
         try
         {
-            await client.Cluster.OpenAsync(cancellationToken).ConfigureAwait(false);
+            await client.Connection.OpenAsync(cancellationToken).ConfigureAwait(false);
             return client;
         }
         catch
@@ -156,6 +156,6 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     private async Task CloseAsync()
     {
         await TxnContext.CloseAsync().ConfigureAwait(false);
-        await Cluster.DisposeAsync().ConfigureAwait(false);
+        await Connection.DisposeAsync().ConfigureAwait(false);
     }
 }

@@ -28,7 +28,7 @@ internal sealed class BulkClient(TikvClient client)
 
     private const int LocksPerPage = 256;
 
-    public ClusterConnection Connection => client.Cluster;
+    public ClusterConnection Connection => client.Connection;
 
     public LockResolver Locks => client.TxnContext.Locks;
 
@@ -51,7 +51,7 @@ internal sealed class BulkClient(TikvClient client)
             async () =>
             {
                 var cluster = new BulkClient(client);
-                await client.Cluster.LearnKeyKindAsync(cluster.Start("connecting", cancellation));
+                await client.Connection.LearnKeyKindAsync(cluster.Start("connecting", cancellation));
                 return await job(cluster);
             },
             cancellation

@@ -6,14 +6,14 @@ namespace TiKvActors.Client.Admin;
 /// <summary>Manages the grants of users and the limits of keyspaces (docs/operating/access.md). Thread-safe.</summary>
 public sealed class AccessApi
 {
-    private readonly ClusterConnection _cluster;
+    private readonly ClusterConnection _connection;
 
-    internal AccessApi(ClusterConnection cluster) => _cluster = cluster;
+    internal AccessApi(ClusterConnection connection) => _connection = connection;
 
     /// <summary>Returns whether access control is on, and all grants and limits.</summary>
     public async Task<AccessInfo> GetAsync(CancellationToken cancellationToken = default)
     {
-        var response = await _cluster
+        var response = await _connection
             .AskPdAsync<GetAccessResponse>("listing the grants", () => new GetAccessRequest(), cancellationToken)
             .ConfigureAwait(false);
         return AccessInfo.Of(response.Policy, response.Sizes);
@@ -85,7 +85,7 @@ public sealed class AccessApi
         CancellationToken cancellationToken
     )
     {
-        var response = await _cluster
+        var response = await _connection
             .ChangePdAsync<ChangeAccessResponse>("change of access", request.Clone, cancellationToken)
             .ConfigureAwait(false);
         return response.UnconfirmedNodes.ToList();

@@ -11,45 +11,45 @@ namespace TiKvActors.Client.Admin;
 /// </summary>
 public sealed class AdminApi
 {
-    private readonly ClusterConnection _cluster;
+    private readonly ClusterConnection _connection;
 
-    internal AdminApi(ClusterConnection cluster) => _cluster = cluster;
+    internal AdminApi(ClusterConnection connection) => _connection = connection;
 
     /// <summary>Creates, lists and disables keyspaces.</summary>
-    public KeyspaceApi Keyspaces => new(_cluster);
+    public KeyspaceApi Keyspaces => new(_connection);
 
     /// <summary>Manages the grants of users, and the limits of keyspaces.</summary>
-    public AccessApi Access => new(_cluster);
+    public AccessApi Access => new(_connection);
 
     /// <summary>Manages the schedules by which PD takes backups.</summary>
-    public BackupScheduleApi BackupSchedules => new(_cluster);
+    public BackupScheduleApi BackupSchedules => new(_connection);
 
     /// <summary>Manages the log backup tasks, which write log backups.</summary>
-    public LogBackupApi LogBackups => new(_cluster);
+    public LogBackupApi LogBackups => new(_connection);
 
     /// <summary>Spreads the cluster or a keyspace over sites.</summary>
     public SiteApi Sites => new(this);
 
     /// <summary>Protects old versions from GC.</summary>
-    public GcApi Gc => new(_cluster);
+    public GcApi Gc => new(_connection);
 
     // The command line, the console and backups use these. They return the protocol's messages, and throw a
     // ServerErrorException with the reason if the cluster refuses.
-    internal RegionApi Regions => new(_cluster, Boundaries);
-    internal RegionKeyConverter Boundaries => new(_cluster);
-    internal StoreApi Stores => new(_cluster);
-    internal SchedulingApi Scheduling => new(_cluster);
-    internal PlacementRuleApi Rules => new(_cluster, Boundaries);
-    internal NodeApi Nodes => new(_cluster);
-    internal MemberApi Members => new(_cluster);
-    internal MvccApi Mvcc => new(_cluster);
-    internal MonitoringApi Monitoring => new(_cluster);
+    internal RegionApi Regions => new(_connection, Boundaries);
+    internal RegionKeyConverter Boundaries => new(_connection);
+    internal StoreApi Stores => new(_connection);
+    internal SchedulingApi Scheduling => new(_connection);
+    internal PlacementRuleApi Rules => new(_connection, Boundaries);
+    internal NodeApi Nodes => new(_connection);
+    internal MemberApi Members => new(_connection);
+    internal MvccApi Mvcc => new(_connection);
+    internal MonitoringApi Monitoring => new(_connection);
 
     // Known once the client has connected.
-    internal ulong ClusterId => _cluster.Pd.ClusterId;
-    internal APIVersion ApiVersion => _cluster.Keys.ApiVersion;
-    internal bool IsApiVersionAssumed => _cluster.Pd.IsTikv && _cluster.Environment.Options.ApiVersion is null;
-    internal KeyKind KeyKind => _cluster.KeyKind;
+    internal ulong ClusterId => _connection.Pd.ClusterId;
+    internal APIVersion ApiVersion => _connection.Keys.ApiVersion;
+    internal bool IsApiVersionAssumed => _connection.Pd.IsTikv && _connection.Environment.Options.ApiVersion is null;
+    internal KeyKind KeyKind => _connection.KeyKind;
 
     /// <summary>Splits regions at the given keys, for example to spread an expected load.</summary>
     /// <param name="keys">Keys of the client's keyspace, in any order.</param>
@@ -75,6 +75,6 @@ public sealed class AdminApi
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(count, 1);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(count, TimestampLayout.LogicalCount);
-        return _cluster.GetTimestampsAsync(count, cancellationToken);
+        return _connection.GetTimestampsAsync(count, cancellationToken);
     }
 }

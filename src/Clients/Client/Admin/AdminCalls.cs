@@ -12,40 +12,40 @@ internal static class AdminCalls
     /// <summary>Returns HOST:PORT of a node's actor protocol.</summary>
     public static string NodeAddress(string address) => Endpoint.Parse(address, Endpoint.ActorPort).ToString();
 
-    public static Call StartRead(this ClusterConnection cluster, string what, CancellationToken cancellationToken) =>
-        cluster.Start(what, RetrySafety.Read, cancellationToken);
+    public static Call StartRead(this ClusterConnection connection, string what, CancellationToken cancellationToken) =>
+        connection.Start(what, RetrySafety.Read, cancellationToken);
 
     public static Task<T> AskPdAsync<T>(
-        this ClusterConnection cluster,
+        this ClusterConnection connection,
         string what,
         Func<IPdRequest> build,
         CancellationToken cancellationToken
     )
-        where T : class, IPdResponse => cluster.AskPdAsync<T>(cluster.StartRead(what, cancellationToken), build);
+        where T : class, IPdResponse => connection.AskPdAsync<T>(connection.StartRead(what, cancellationToken), build);
 
-    public static async Task<T> AskPdAsync<T>(this ClusterConnection cluster, Call call, Func<IPdRequest> build)
+    public static async Task<T> AskPdAsync<T>(this ClusterConnection connection, Call call, Func<IPdRequest> build)
         where T : class, IPdResponse
     {
-        await cluster.ConnectAsync(call).ConfigureAwait(false);
-        return await cluster.Pd.AskAsync<T>(call, build).ConfigureAwait(false);
+        await connection.ConnectAsync(call).ConfigureAwait(false);
+        return await connection.Pd.AskAsync<T>(call, build).ConfigureAwait(false);
     }
 
     public static async Task<T> ChangePdAsync<T>(
-        this ClusterConnection cluster,
+        this ClusterConnection connection,
         string what,
         Func<IPdRequest> build,
         CancellationToken cancellationToken
     )
         where T : class, IPdResponse
     {
-        var call = await cluster.StartAsync(what, RetrySafety.IdempotentWrite, cancellationToken).ConfigureAwait(false);
-        return await cluster.Pd.ChangeAsync<T>(call, build).ConfigureAwait(false);
+        var call = await connection.StartAsync(what, RetrySafety.IdempotentWrite, cancellationToken).ConfigureAwait(false);
+        return await connection.Pd.ChangeAsync<T>(call, build).ConfigureAwait(false);
     }
 
     /// <summary>Waits until PD's node has stopped the work that a recorded change has ended.</summary>
     /// <exception cref="UndeterminedException">The work did not stop in time, or the wait was cancelled.</exception>
     public static async Task WaitUntilStoppedAsync<T>(
-        this ClusterConnection cluster,
+        this ClusterConnection connection,
         string what,
         Func<IPdRequest> build,
         Func<T, bool> isRunning,
@@ -53,10 +53,10 @@ internal static class AdminCalls
     )
         where T : class, IPdResponse
     {
-        var call = cluster.StartRead(what, cancellationToken);
+        var call = connection.StartRead(what, cancellationToken);
         try
         {
-            while (isRunning(await cluster.AskPdAsync<T>(call, build).ConfigureAwait(false)))
+            while (isRunning(await connection.AskPdAsync<T>(call, build).ConfigureAwait(false)))
             {
                 call.Failed(FailureKind.Other, "it still runs on PD's node; does its storage respond?");
                 await call.PauseAsync(BackoffKind.NotReady).ConfigureAwait(false);
@@ -73,16 +73,16 @@ internal static class AdminCalls
     }
 
     public static Task<T> AskNodeAsync<T>(
-        this ClusterConnection cluster,
+        this ClusterConnection connection,
         string what,
         RetrySafety kind,
         IMessage request,
         CancellationToken cancellationToken
     )
         where T : class, IMessage =>
-        cluster.Nodes.AskAsync<T>(
-            cluster.Start(what, kind, cancellationToken),
+        connection.Nodes.AskAsync<T>(
+            connection.Start(what, kind, cancellationToken),
             request,
-            cluster.Environment.Options.AttemptTimeout
+            connection.Environment.Options.AttemptTimeout
         );
 }

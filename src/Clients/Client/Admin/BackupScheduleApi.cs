@@ -7,14 +7,14 @@ namespace TiKvActors.Client.Admin;
 /// <summary>Manages the schedules by which PD takes backups. Thread-safe.</summary>
 public sealed class BackupScheduleApi
 {
-    private readonly ClusterConnection _cluster;
+    private readonly ClusterConnection _connection;
 
-    internal BackupScheduleApi(ClusterConnection cluster) => _cluster = cluster;
+    internal BackupScheduleApi(ClusterConnection connection) => _connection = connection;
 
     /// <summary>Lists the schedules in the order of their names.</summary>
     public async Task<IReadOnlyList<BackupScheduleInfo>> ListAsync(CancellationToken cancellationToken = default)
     {
-        var response = await _cluster
+        var response = await _connection
             .AskPdAsync<ListBackupSchedulesResponse>(
                 "listing the backup schedules",
                 () => new ListBackupSchedulesRequest(),
@@ -57,7 +57,7 @@ public sealed class BackupScheduleApi
         };
         if (schedule.BytesPerSecond is { } rate)
             spec.BytesPerSecond = rate;
-        var response = await _cluster
+        var response = await _connection
             .ChangePdAsync<BackupScheduleResponse>(
                 "adding a backup schedule",
                 () => new AddBackupScheduleRequest { Spec = spec },
@@ -94,7 +94,7 @@ public sealed class BackupScheduleApi
     private async Task<BackupScheduleStatus> StopAsync(string name, Change change, CancellationToken cancellationToken)
     {
         var status = await ChangeAsync(name, change, cancellationToken).ConfigureAwait(false);
-        await _cluster
+        await _connection
             .WaitUntilStoppedAsync<ListBackupSchedulesResponse>(
                 $"stopping the backup of schedule {name}",
                 () => new ListBackupSchedulesRequest(),
@@ -111,7 +111,7 @@ public sealed class BackupScheduleApi
         CancellationToken cancellationToken
     )
     {
-        var response = await _cluster
+        var response = await _connection
             .ChangePdAsync<BackupScheduleResponse>(
                 $"change of backup schedule {name}",
                 () => new ChangeBackupScheduleRequest { Name = name, Change = change },

@@ -6,9 +6,9 @@ namespace TiKvActors.Client.Admin;
 /// <summary>Protects old versions from GC. Thread-safe.</summary>
 public sealed class GcApi
 {
-    private readonly ClusterConnection _cluster;
+    private readonly ClusterConnection _connection;
 
-    internal GcApi(ClusterConnection cluster) => _cluster = cluster;
+    internal GcApi(ClusterConnection connection) => _connection = connection;
 
     /// <summary>
     /// Sets a GC barrier (service safe point), which keeps everything from a timestamp on readable for a limited time.
@@ -22,7 +22,7 @@ public sealed class GcApi
         TimeSpan? ttl,
         CancellationToken cancellationToken = default
     ) =>
-        _cluster.ChangePdAsync<SetGCBarrierResponse>(
+        _connection.ChangePdAsync<SetGCBarrierResponse>(
             $"setting barrier {id}",
             () =>
                 new SetGCBarrierRequest
@@ -38,7 +38,7 @@ public sealed class GcApi
     /// <returns>False if there was none, or if an earlier attempt whose response was lost has deleted it.</returns>
     public async Task<bool> DeleteBarrierAsync(string id, CancellationToken cancellationToken = default)
     {
-        var response = await _cluster
+        var response = await _connection
             .ChangePdAsync<DeleteGCBarrierResponse>(
                 $"deletion of barrier {id}",
                 () => new DeleteGCBarrierRequest { BarrierId = id },
@@ -50,7 +50,7 @@ public sealed class GcApi
 
     internal async Task<GcStatus> GetStateAsync(CancellationToken cancellationToken = default)
     {
-        var response = await _cluster
+        var response = await _connection
             .AskPdAsync<GetGCStateResponse>("reading the safe points", () => new GetGCStateRequest(), cancellationToken)
             .ConfigureAwait(false);
         return new GcStatus(
@@ -74,7 +74,7 @@ public sealed class GcApi
         ulong target,
         CancellationToken cancellationToken = default
     ) =>
-        _cluster.ChangePdAsync<AdvanceTxnSafePointResponse>(
+        _connection.ChangePdAsync<AdvanceTxnSafePointResponse>(
             "advancing the transactions' safe point",
             () => new AdvanceTxnSafePointRequest { Target = target },
             cancellationToken
@@ -88,7 +88,7 @@ public sealed class GcApi
     /// The target is below the current GC safe point, or above the transaction safe point.
     /// </exception>
     internal Task AdvanceGcSafePointAsync(ulong target, CancellationToken cancellationToken = default) =>
-        _cluster.ChangePdAsync<AdvanceGCSafePointResponse>(
+        _connection.ChangePdAsync<AdvanceGCSafePointResponse>(
             "advancing the GC safe point",
             () => new AdvanceGCSafePointRequest { Target = target, HasResolvedKeyspaces = true },
             cancellationToken

@@ -9,19 +9,19 @@ public sealed class KeyspaceApi
 {
     private const int KeyspacesPerPage = 10_000;
 
-    private readonly ClusterConnection _cluster;
+    private readonly ClusterConnection _connection;
 
-    internal KeyspaceApi(ClusterConnection cluster) => _cluster = cluster;
+    internal KeyspaceApi(ClusterConnection connection) => _connection = connection;
 
     /// <summary>Lists all keyspaces in id order. Only clusters of API mode v2 have keyspaces.</summary>
     public async Task<IReadOnlyList<KeyspaceInfo>> ListAsync(CancellationToken cancellationToken = default)
     {
-        var call = _cluster.StartRead("listing the keyspaces", cancellationToken);
+        var call = _connection.StartRead("listing the keyspaces", cancellationToken);
         var all = new List<KeyspaceInfo>();
         while (true)
         {
             var from = all.Count == 0 ? 0 : all[^1].Id + 1;
-            var page = await _cluster
+            var page = await _connection
                 .AskPdAsync<GetAllKeyspacesResponse>(call, () =>
                     new GetAllKeyspacesRequest { StartId = from, Limit = KeyspacesPerPage }
                 )
@@ -61,7 +61,7 @@ public sealed class KeyspaceApi
             {
                 WithId = new KeyspaceMeta { Name = name, Id = id.Value },
             };
-        var response = await _cluster
+        var response = await _connection
             .ChangePdAsync<CreateKeyspaceResponse>($"creation of keyspace {name}", request.Clone, cancellationToken)
             .ConfigureAwait(false);
         return Describe(response.Keyspace);
@@ -78,7 +78,7 @@ public sealed class KeyspaceApi
         CancellationToken cancellationToken = default
     )
     {
-        var response = await _cluster
+        var response = await _connection
             .ChangePdAsync<UpdateKeyspaceStateResponse>(
                 $"change of keyspace {id}",
                 () => new UpdateKeyspaceStateRequest { Id = id, State = (Protocol.Keyspacepb.KeyspaceState)state },

@@ -7,14 +7,14 @@ namespace TiKvActors.Client.Admin;
 /// <summary>Manages the log backup tasks, which PD's node runs. Thread-safe.</summary>
 public sealed class LogBackupApi
 {
-    private readonly ClusterConnection _cluster;
+    private readonly ClusterConnection _connection;
 
-    internal LogBackupApi(ClusterConnection cluster) => _cluster = cluster;
+    internal LogBackupApi(ClusterConnection connection) => _connection = connection;
 
     /// <summary>Lists the log backup tasks in the order of their names.</summary>
     public async Task<IReadOnlyList<LogBackupTaskInfo>> ListAsync(CancellationToken cancellationToken = default)
     {
-        var response = await _cluster
+        var response = await _connection
             .AskPdAsync<ListLogBackupsResponse>(
                 "listing the log backup tasks",
                 () => new ListLogBackupsRequest(),
@@ -49,7 +49,7 @@ public sealed class LogBackupApi
             KeepMillis = (long)task.KeepFor.TotalMilliseconds,
             MaxGcLagMillis = (long)task.MaxGcLag.TotalMilliseconds,
         };
-        return _cluster.ChangePdAsync<LogBackupResponse>(
+        return _connection.ChangePdAsync<LogBackupResponse>(
             "creating a log backup task",
             () => new CreateLogBackupRequest { Spec = spec },
             cancellationToken
@@ -84,7 +84,7 @@ public sealed class LogBackupApi
     private async Task StopAsync(string name, Change change, CancellationToken cancellationToken)
     {
         await ChangeAsync(name, change, cancellationToken).ConfigureAwait(false);
-        await _cluster
+        await _connection
             .WaitUntilStoppedAsync<ListLogBackupsResponse>(
                 $"stopping log backup task {name}",
                 () => new ListLogBackupsRequest(),
@@ -95,7 +95,7 @@ public sealed class LogBackupApi
     }
 
     private Task<LogBackupResponse> ChangeAsync(string name, Change change, CancellationToken cancellationToken) =>
-        _cluster.ChangePdAsync<LogBackupResponse>(
+        _connection.ChangePdAsync<LogBackupResponse>(
             $"change of log backup task {name}",
             () => new ChangeLogBackupRequest { Name = name, Change = change },
             cancellationToken

@@ -10,7 +10,7 @@ namespace TiKvActors.Client.Admin;
 /// Manages the members of PD's meta group. Any node forwards these calls to the group, even without PD. A change
 /// returns once it is recorded. The group then executes it, and <see cref="ListAsync"/> shows the progress.
 /// </summary>
-internal sealed class MemberApi(ClusterConnection cluster)
+internal sealed class MemberApi(ClusterConnection connection)
 {
     /// <summary>
     /// Lists the present and former meta group members by id. That is the Raft group in which PD keeps its state.
@@ -95,11 +95,11 @@ internal sealed class MemberApi(ClusterConnection cluster)
         CancellationToken cancellationToken
     )
     {
-        var response = await cluster
+        var response = await connection
             .Nodes.AskAsync<MetaMembersResponse>(
-                cluster.Start(what, kind, cancellationToken),
+                connection.Start(what, kind, cancellationToken),
                 request,
-                cluster.Environment.Options.MembersAttemptTimeout,
+                connection.Environment.Options.MembersAttemptTimeout,
                 lacks: reply => reply.Verdict == Verdict.Unknown ? reply.Reason : null
             )
             .ConfigureAwait(false);

@@ -9,7 +9,7 @@ namespace TiKvActors.Client.Admin;
 /// Reads what the nodes have recorded about the cluster. The first endpoint that answers gathers it, even without PD
 /// and without a majority of the nodes. Thread-safe.
 /// </summary>
-internal sealed class MonitoringApi(ClusterConnection cluster)
+internal sealed class MonitoringApi(ClusterConnection connection)
 {
     /// <summary>Returns the state of all nodes, stores and regions, and what is wrong with them.</summary>
     /// <param name="parts">The large parts to include in the report of each node. Null: none.</param>
@@ -17,7 +17,7 @@ internal sealed class MonitoringApi(ClusterConnection cluster)
         NodeReportRequest? parts = null,
         CancellationToken cancellationToken = default
     ) =>
-        cluster.AskNodeAsync<ClusterReport>(
+        connection.AskNodeAsync<ClusterReport>(
             "report of the cluster",
             RetrySafety.Read,
             new ClusterReportRequest { Nodes = parts },
@@ -28,10 +28,10 @@ internal sealed class MonitoringApi(ClusterConnection cluster)
     /// <returns>Null if the port responds; otherwise why it doesn't.</returns>
     public async Task<string?> DialAsync(string address, CancellationToken cancellationToken = default)
     {
-        var options = cluster.Environment.Options;
+        var options = connection.Environment.Options;
         using var connector = new GrpcConnector(options);
-        using var connection = new GrpcConnection(connector, address);
-        return await connection
+        using var node = new GrpcConnection(connector, address);
+        return await node
             .PingAsync(options.SlowAttemptTimeout)
             .WaitAsync(cancellationToken)
             .ConfigureAwait(false);
@@ -39,7 +39,7 @@ internal sealed class MonitoringApi(ClusterConnection cluster)
 
     /// <summary>Returns the load or size of key ranges over time.</summary>
     public Task<HeatMap> GetHeatMapAsync(HeatMapRequest request, CancellationToken cancellationToken = default) =>
-        cluster.AskNodeAsync<HeatMap>("heat map", RetrySafety.Read, request, cancellationToken);
+        connection.AskNodeAsync<HeatMap>("heat map", RetrySafety.Read, request, cancellationToken);
 
     /// <summary>Changes the log level of a node until its process exits.</summary>
     /// <param name="node">HOST:PORT of the node's actor protocol.</param>
@@ -47,7 +47,7 @@ internal sealed class MonitoringApi(ClusterConnection cluster)
     public async Task SetLogLevelAsync(string node, string level, CancellationToken cancellationToken = default)
     {
         var request = new SetLogLevelRequest { Address = AdminCalls.NodeAddress(node), Level = level };
-        var response = await cluster
+        var response = await connection
             .AskNodeAsync<SetLogLevelResponse>(
                 $"change of the log level of node {node}",
                 RetrySafety.IdempotentWrite,

@@ -8,7 +8,7 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Admin;
 
 /// <summary>Shows the versions and locks of transactional keys.</summary>
-internal sealed class MvccApi(ClusterConnection cluster)
+internal sealed class MvccApi(ClusterConnection connection)
 {
     private const uint LocksPerPage = 1024;
 
@@ -18,10 +18,10 @@ internal sealed class MvccApi(ClusterConnection cluster)
     /// </summary>
     public async Task<MvccInfo> GetAsync(TikvBytes key, CancellationToken cancellationToken = default)
     {
-        var call = cluster.StartRead("reading the versions of a key", cancellationToken);
-        await cluster.ConnectAsync(call).ConfigureAwait(false);
-        var requestKey = RegionKeyConverter.RequestKey(cluster.TxnKeys, key);
-        var response = await cluster
+        var call = connection.StartRead("reading the versions of a key", cancellationToken);
+        await connection.ConnectAsync(call).ConfigureAwait(false);
+        var requestKey = RegionKeyConverter.RequestKey(connection.TxnKeys, key);
+        var response = await connection
             .TxnRouter.SendAsync<MvccGetByKeyResponse>(call, requestKey, () =>
                 new MvccGetByKeyRequest { Key = requestKey }
             )
@@ -38,15 +38,15 @@ internal sealed class MvccApi(ClusterConnection cluster)
         [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken = default
     )
     {
-        await cluster.OpenAsync(cancellationToken).ConfigureAwait(false);
-        var next = cluster.TxnKeys.ToRequestStart([]);
-        var end = cluster.TxnKeys.ToRequestEnd([]);
+        await connection.OpenAsync(cancellationToken).ConfigureAwait(false);
+        var next = connection.TxnKeys.ToRequestStart([]);
+        var end = connection.TxnKeys.ToRequestEnd([]);
         Call? ofRegion = null;
         while (true)
         {
-            var call = ofRegion ??= cluster.StartRead($"search for transaction {startTimestamp}", cancellationToken);
-            var region = await cluster.TxnRouter.LocateAsync(call, next).ConfigureAwait(false);
-            var found = await cluster
+            var call = ofRegion ??= connection.StartRead($"search for transaction {startTimestamp}", cancellationToken);
+            var region = await connection.TxnRouter.LocateAsync(call, next).ConfigureAwait(false);
+            var found = await connection
                 .TxnRouter.TryAsync<MvccGetByStartTsResponse>(call, region, () =>
                     new MvccGetByStartTsRequest { StartTs = startTimestamp }
                 )
@@ -54,8 +54,8 @@ internal sealed class MvccApi(ClusterConnection cluster)
             if (found is null)
                 continue;
             ofRegion = null;
-            if (found.Info is not null && cluster.TxnKeys.Contains(found.Key))
-                yield return (cluster.TxnKeys.ToUserKey(found.Key).ToArray(), found.Info);
+            if (found.Info is not null && connection.TxnKeys.Contains(found.Key))
+                yield return (connection.TxnKeys.ToUserKey(found.Key).ToArray(), found.Info);
             next = region.End;
             if (next.IsEmpty || KeyRanges.IsBelow(end, next))
                 yield break;
@@ -79,9 +79,9 @@ internal sealed class MvccApi(ClusterConnection cluster)
         Call? ofPage = null;
         while (true)
         {
-            var call = ofPage ??= cluster.StartRead("listing the locks", cancellationToken);
+            var call = ofPage ??= connection.StartRead("listing the locks", cancellationToken);
             var region = await RegionAtAsync(call, start).ConfigureAwait(false);
-            var page = await cluster
+            var page = await connection
                 .Router.TryAsync<ScanLockResponse>(call, region, () => new ScanLockRequest
                     {
                         MaxVersion = ulong.MaxValue,
@@ -116,12 +116,12 @@ internal sealed class MvccApi(ClusterConnection cluster)
     {
         while (true)
         {
-            var response = await cluster
+            var response = await connection
                 .AskPdAsync<ScanRegionsResponse>(call, () => new ScanRegionsRequest { StartKey = regionKey, Limit = 1 })
                 .ConfigureAwait(false);
             if (
                 response.Regions is [var found]
-                && CachedRegion.Create(cluster.Keys, found.Region_, found.Leader) is { } region
+                && CachedRegion.Create(connection.Keys, found.Region_, found.Leader) is { } region
             )
                 return region;
             call.Failed(FailureKind.Other, "PD does not know all regions yet");
@@ -131,7 +131,7 @@ internal sealed class MvccApi(ClusterConnection cluster)
 
     private HeldLock Describe(LockInfo held)
     {
-        var keys = cluster.TxnKeys;
+        var keys = connection.TxnKeys;
         return new HeldLock(
             UserKey(held.Key),
             UserKey(held.PrimaryLock),

@@ -5,14 +5,14 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Admin;
 
 /// <summary>Manages the nodes, which are members of an Akka cluster.</summary>
-internal sealed class NodeApi(ClusterConnection cluster)
+internal sealed class NodeApi(ClusterConnection connection)
 {
     /// <summary>
     /// Returns the nodes of the cluster, as the node that responds sees them. Works without PD and without a majority
     /// of the nodes.
     /// </summary>
     public Task<ClusterStateResponse> ListAsync(CancellationToken cancellationToken = default) =>
-        cluster.AskNodeAsync<ClusterStateResponse>(
+        connection.AskNodeAsync<ClusterStateResponse>(
             "listing the nodes",
             RetrySafety.Read,
             new ClusterStateRequest(),
@@ -31,7 +31,7 @@ internal sealed class NodeApi(ClusterConnection cluster)
     )
     {
         var request = new SafeToStopRequest { Address = AdminCalls.NodeAddress(node) };
-        var response = await cluster
+        var response = await connection
             .AskNodeAsync<SafeToStopResponse>($"check of node {node}", RetrySafety.Read, request, cancellationToken)
             .ConfigureAwait(false);
         return response.Reasons;
@@ -59,7 +59,7 @@ internal sealed class NodeApi(ClusterConnection cluster)
     /// </summary>
     public async Task<ClusterVersionStatus> HoldVersionAsync(bool isHeld, CancellationToken cancellationToken = default)
     {
-        var response = await cluster
+        var response = await connection
             .ChangePdAsync<ClusterVersionResponse>(
                 "change of the hold on the cluster version",
                 () => new HoldClusterVersionRequest { IsHeld = isHeld },
@@ -76,7 +76,7 @@ internal sealed class NodeApi(ClusterConnection cluster)
     )
     {
         var request = new ClusterChangeRequest { Change = change, Address = AdminCalls.NodeAddress(node) };
-        var response = await cluster
+        var response = await connection
             .AskNodeAsync<ClusterChangeResponse>(
                 $"removal of node {node}",
                 RetrySafety.IdempotentWrite,

@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Client.Admin;
 
-internal sealed class PlacementRuleApi(ClusterConnection cluster, RegionKeyConverter boundaries)
+internal sealed class PlacementRuleApi(ClusterConnection connection, RegionKeyConverter boundaries)
 {
     /// <summary>Lists the rules in the order in which they apply.</summary>
     public async Task<IReadOnlyList<PlacementRuleInfo>> ListAsync(CancellationToken cancellationToken = default)
@@ -27,7 +27,7 @@ internal sealed class PlacementRuleApi(ClusterConnection cluster, RegionKeyConve
     /// <summary>Lists the groups of placement rules that have an index, or override others.</summary>
     public async Task<IReadOnlyList<RuleGroup>> ListGroupsAsync(CancellationToken cancellationToken = default)
     {
-        var response = await cluster
+        var response = await connection
             .AskPdAsync<ListPlacementRulesResponse>(
                 "listing the rule groups",
                 () => new ListPlacementRulesRequest(),
@@ -44,7 +44,7 @@ internal sealed class PlacementRuleApi(ClusterConnection cluster, RegionKeyConve
         IReadOnlyList<PlacementRuleChanged> changes,
         CancellationToken cancellationToken = default
     ) =>
-        cluster.ChangePdAsync<ChangePlacementRuleResponse>(
+        connection.ChangePdAsync<ChangePlacementRuleResponse>(
             "change of placement rules",
             () => new ChangePlacementRuleRequest { Changes = { changes }, IgnoresMissing = true },
             cancellationToken
@@ -52,7 +52,7 @@ internal sealed class PlacementRuleApi(ClusterConnection cluster, RegionKeyConve
 
     /// <param name="id">The rule's <see cref="PlacementRule.Name"/>.</param>
     public Task RemoveAsync(string id, CancellationToken cancellationToken = default) =>
-        cluster.ChangePdAsync<ChangePlacementRuleResponse>(
+        connection.ChangePdAsync<ChangePlacementRuleResponse>(
             $"removal of placement rule {id}",
             () =>
                 new ChangePlacementRuleRequest

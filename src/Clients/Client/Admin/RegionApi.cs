@@ -10,7 +10,7 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Admin;
 
-internal sealed class RegionApi(ClusterConnection cluster, RegionKeyConverter boundaries)
+internal sealed class RegionApi(ClusterConnection connection, RegionKeyConverter boundaries)
 {
     private static readonly TimeSpan _firstVerificationPause = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan _maxVerificationPause = TimeSpan.FromMilliseconds(250);
@@ -78,7 +78,7 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionKeyConverter bo
 
     /// <summary>Counts the regions that have a problem, such as a missing replica.</summary>
     public Task<CheckRegionsResponse> CheckAsync(CancellationToken cancellationToken = default) =>
-        cluster.AskPdAsync<CheckRegionsResponse>(
+        connection.AskPdAsync<CheckRegionsResponse>(
             "checking the regions",
             () => new CheckRegionsRequest(),
             cancellationToken
@@ -121,9 +121,9 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionKeyConverter bo
             keys.Count == 1
                 ? new CallDescription("split of the region at key", keys[0].Memory)
                 : new CallDescription("split of regions at", Count: keys.Count);
-        await cluster.LearnKeyKindAsync(Begin()).ConfigureAwait(false);
+        await connection.LearnKeyKindAsync(Begin()).ConfigureAwait(false);
         var space = boundaries.KeysOf(kind);
-        var router = space is TxnKeySpace ? cluster.TxnRouter : cluster.Router;
+        var router = space is TxnKeySpace ? connection.TxnRouter : connection.Router;
         var regions = new ConcurrentDictionary<ulong, Protocol.Metapb.Region>();
         foreach (
             var group in RegionBatcher.GroupSplitKeys(keys.Select(key => RegionKeyConverter.RequestKey(space, key)))
@@ -137,7 +137,7 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionKeyConverter bo
             }
 
             // Each group of keys has its own timeout.
-            await new RegionBatcher(router, cluster.Environment)
+            await new RegionBatcher(router, connection.Environment)
                 .RunAsync(Begin(), BatchKey.Of(group), SplitAsync)
                 .ConfigureAwait(false);
         }
@@ -149,7 +149,7 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionKeyConverter bo
                 .Select(r => boundaries.Describe(r, null)),
         ];
 
-        Call Begin() => cluster.Start(operation, RetrySafety.ConditionalWrite, cancellationToken);
+        Call Begin() => connection.Start(operation, RetrySafety.ConditionalWrite, cancellationToken);
 
         async Task<IReadOnlyList<BatchKey>> SplitAsync(Call part, CachedRegion region, IReadOnlyList<BatchKey> share)
         {
@@ -188,7 +188,7 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionKeyConverter bo
         var pause = _firstVerificationPause;
         while (true)
         {
-            var response = await cluster
+            var response = await connection
                 .AskPdAsync<VerifyRegionResponse>(
                     $"verifying region {regionId}",
                     () => new VerifyRegionRequest { RegionId = regionId, VerificationId = id },
@@ -198,7 +198,7 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionKeyConverter bo
             if (response.Verification.Verdict != RegionVerification.Types.Verdict.Running)
                 return response.Verification;
             id = response.Verification.Id;
-            await Task.Delay(pause, cluster.Environment.Time, cancellationToken).ConfigureAwait(false);
+            await Task.Delay(pause, connection.Environment.Time, cancellationToken).ConfigureAwait(false);
             pause = 2 * pause < _maxVerificationPause ? 2 * pause : _maxVerificationPause;
         }
     }
@@ -216,7 +216,7 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionKeyConverter bo
         IReadOnlyCollection<ulong> storeIds,
         CancellationToken cancellationToken = default
     ) =>
-        cluster.ChangePdAsync<ReplaceReplicasResponse>(
+        connection.ChangePdAsync<ReplaceReplicasResponse>(
             $"replacement of replicas of region {regionId}",
             () => new ReplaceReplicasRequest { RegionId = regionId, StoreIds = { storeIds } },
             cancellationToken

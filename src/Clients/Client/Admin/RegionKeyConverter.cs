@@ -9,21 +9,21 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Client.Admin;
 
 /// <summary>Converts between the caller's keys and the region keys of PD. The client must be connected.</summary>
-internal sealed class RegionKeyConverter(ClusterConnection cluster)
+internal sealed class RegionKeyConverter(ClusterConnection connection)
 {
     /// <summary>
     /// The keys by which region boundaries are described: transactional ones if the cluster has no others, otherwise
     /// raw ones.
     /// </summary>
-    private KeySpace Keys => cluster.KeyKind == KeyKind.Transactional ? cluster.TxnKeys : cluster.Keys;
+    private KeySpace Keys => connection.KeyKind == KeyKind.Transactional ? connection.TxnKeys : connection.Keys;
 
     /// <summary>Asks PD for a response with boundaries, which depend on the cluster's kind of keys.</summary>
     public async Task<T> AskPdAsync<T>(string what, Func<IPdRequest> build, CancellationToken cancellationToken)
         where T : class, IPdResponse
     {
-        var call = cluster.StartRead(what, cancellationToken);
-        await cluster.LearnKeyKindAsync(call).ConfigureAwait(false);
-        return await cluster.AskPdAsync<T>(call, build).ConfigureAwait(false);
+        var call = connection.StartRead(what, cancellationToken);
+        await connection.LearnKeyKindAsync(call).ConfigureAwait(false);
+        return await connection.AskPdAsync<T>(call, build).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -50,7 +50,7 @@ internal sealed class RegionKeyConverter(ClusterConnection cluster)
         );
     }
 
-    public KeySpace KeysOf(KeyKind kind) => kind == KeyKind.Transactional ? cluster.TxnKeys : Keys;
+    public KeySpace KeysOf(KeyKind kind) => kind == KeyKind.Transactional ? connection.TxnKeys : Keys;
 
     public static ByteString RequestKey(KeySpace keys, TikvBytes key) =>
         RequestLimits.CheckKey(key.Span) is { } error
@@ -79,14 +79,14 @@ internal sealed class RegionKeyConverter(ClusterConnection cluster)
     /// <returns>The only keyspace and kind of keys that the region can hold; null if it can hold others, too.</returns>
     private KeySpace? KeyspaceOf(Protocol.Metapb.Region region)
     {
-        if (cluster.Keys.ApiVersion != APIVersion.V2 || region.StartKey.IsEmpty || region.EndKey.IsEmpty)
+        if (connection.Keys.ApiVersion != APIVersion.V2 || region.StartKey.IsEmpty || region.EndKey.IsEmpty)
             return null;
         var first = RegionKeys.ToTxnKey(region.StartKey).Span;
         if (KeyspaceKeys.IdOf(first) is not { } id)
             return null;
         KeySpace keys = KeyspaceKeys.IsRaw(first)
-            ? new RawKeySpace(cluster.Keys.ApiVersion, id)
-            : new TxnKeySpace(cluster.Keys.ApiVersion, id);
+            ? new RawKeySpace(connection.Keys.ApiVersion, id)
+            : new TxnKeySpace(connection.Keys.ApiVersion, id);
         return region.EndKey.Span.SequenceCompareTo(keys.ToRegionKey(keys.ToRequestEnd([])).Span) <= 0 ? keys : null;
     }
 

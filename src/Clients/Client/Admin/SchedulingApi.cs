@@ -6,7 +6,7 @@ namespace TiKvActors.Client.Admin;
 /// <summary>
 /// Manages PD's operators, schedulers and settings. An operator has only begun when the call that adds it returns.
 /// </summary>
-internal sealed class SchedulingApi(ClusterConnection cluster)
+internal sealed class SchedulingApi(ClusterConnection connection)
 {
     /// <param name="regionId">Only the operators of this region. 0: of all regions.</param>
     /// <param name="withEnded">Whether to include the last 1,000 operators that have ended.</param>
@@ -16,7 +16,7 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
         CancellationToken cancellationToken = default
     )
     {
-        var response = await cluster
+        var response = await connection
             .AskPdAsync<ListOperatorsResponse>(
                 "listing the operators",
                 () => new ListOperatorsRequest { RegionId = regionId, WithEnded = withEnded },
@@ -81,7 +81,7 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
     /// </summary>
     public async Task<Operator> CancelOperatorAsync(ulong regionId, CancellationToken cancellationToken = default)
     {
-        var response = await cluster
+        var response = await connection
             .ChangePdAsync<CancelOperatorResponse>(
                 $"cancelling the operator of region {regionId}",
                 () => new CancelOperatorRequest { RegionId = regionId },
@@ -93,7 +93,7 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
 
     /// <summary>Lists the schedulers that run, and the names of all that can be added.</summary>
     public Task<ListSchedulersResponse> ListSchedulersAsync(CancellationToken cancellationToken = default) =>
-        cluster.AskPdAsync<ListSchedulersResponse>(
+        connection.AskPdAsync<ListSchedulersResponse>(
             "listing the schedulers",
             () => new ListSchedulersRequest(),
             cancellationToken
@@ -107,7 +107,7 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
         TimeSpan pause = default,
         CancellationToken cancellationToken = default
     ) =>
-        cluster.ChangePdAsync<ChangeSchedulerResponse>(
+        connection.ChangePdAsync<ChangeSchedulerResponse>(
             $"change of scheduler {scheduler.Name}",
             () =>
                 new ChangeSchedulerRequest
@@ -128,7 +128,7 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
         CancellationToken cancellationToken = default
     )
     {
-        var response = await cluster
+        var response = await connection
             .AskPdAsync<GetSettingsResponse>(
                 "reading the settings",
                 () => new GetSettingsRequest { StoreId = storeId },
@@ -151,7 +151,7 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
         ulong storeId = 0,
         CancellationToken cancellationToken = default
     ) =>
-        cluster.ChangePdAsync<ChangeSettingResponse>(
+        connection.ChangePdAsync<ChangeSettingResponse>(
             $"change of setting {name}",
             () =>
                 new ChangeSettingRequest
@@ -169,7 +169,7 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
         CancellationToken cancellationToken
     )
     {
-        var response = await cluster
+        var response = await connection
             .ChangePdAsync<AddOperatorResponse>(what, request.Clone, cancellationToken)
             .ConfigureAwait(false);
         return response.Operator;

@@ -6,14 +6,14 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Admin;
 
-internal sealed class StoreApi(ClusterConnection cluster)
+internal sealed class StoreApi(ClusterConnection connection)
 {
     private static readonly TimeSpan _compactionPollInterval = TimeSpan.FromMilliseconds(200);
 
     /// <summary>Lists the stores, without those that were removed.</summary>
     public async Task<IReadOnlyList<Store>> ListAsync(CancellationToken cancellationToken = default)
     {
-        var response = await cluster
+        var response = await connection
             .AskPdAsync<GetAllStoresResponse>("listing the stores", () => new GetAllStoresRequest(), cancellationToken)
             .ConfigureAwait(false);
         return response.Stores;
@@ -40,15 +40,15 @@ internal sealed class StoreApi(ClusterConnection cluster)
     /// <exception cref="ConnectionFailedException">The store does not respond.</exception>
     public async Task<StoreStatistics> GetStatisticsAsync(ulong storeId, CancellationToken cancellationToken = default)
     {
-        var timeout = cluster.Environment.Options.AttemptTimeout;
-        var call = cluster.Environment.StartRead(
+        var timeout = connection.Environment.Options.AttemptTimeout;
+        var call = connection.Environment.StartRead(
             $"reading the statistics of store {storeId}",
             timeout,
             cancellationToken
         );
         try
         {
-            return await cluster
+            return await connection
                 .Nodes.AskAsync<StoreStatistics>(call, new StoreStatisticsRequest { StoreId = storeId }, timeout)
                 .ConfigureAwait(false);
         }
@@ -71,7 +71,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
         bool physicallyDestroyed = false,
         CancellationToken cancellationToken = default
     ) =>
-        cluster.ChangePdAsync<RemoveStoreResponse>(
+        connection.ChangePdAsync<RemoveStoreResponse>(
             $"removal of store {storeId}",
             () => new RemoveStoreRequest { StoreId = storeId, PhysicallyDestroyed = physicallyDestroyed },
             cancellationToken
@@ -81,7 +81,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
     /// Cancels the removal of a store. PD then balances the stores again, so the store gets its share of the data.
     /// </summary>
     public Task CancelRemovalAsync(ulong storeId, CancellationToken cancellationToken = default) =>
-        cluster.ChangePdAsync<CancelStoreRemovalResponse>(
+        connection.ChangePdAsync<CancelStoreRemovalResponse>(
             $"cancelling the removal of store {storeId}",
             () => new CancelStoreRemovalRequest { StoreId = storeId },
             cancellationToken
@@ -105,7 +105,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
         while (!state.HasEnded)
         {
             progress?.Report((double)state.StepsDone / Math.Max(1, state.Steps));
-            await Task.Delay(_compactionPollInterval, cluster.Environment.Time, cancellationToken)
+            await Task.Delay(_compactionPollInterval, connection.Environment.Time, cancellationToken)
                 .ConfigureAwait(false);
             state = await AskForCompactionAsync(storeId, state.Number, cancellationToken).ConfigureAwait(false);
         }
@@ -135,7 +135,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
         {
             // A compaction changes no data, so its outcome is never undetermined.
             var request = new CompactStoreRequest { StoreId = storeId, Number = number };
-            return await cluster
+            return await connection
                 .AskNodeAsync<CompactStoreResponse>(
                     $"compaction of store {storeId}",
                     RetrySafety.Read,
@@ -155,7 +155,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
         ulong storeId,
         CancellationToken cancellationToken
     ) =>
-        cluster.AskPdAsync<GetStoreStatusResponse>(
+        connection.AskPdAsync<GetStoreStatusResponse>(
             what,
             () => new GetStoreStatusRequest { StoreId = storeId },
             cancellationToken

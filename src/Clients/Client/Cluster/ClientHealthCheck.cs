@@ -17,7 +17,7 @@ internal sealed class ClientHealthCheck(TikvClient client) : IHealthCheck
     {
         try
         {
-            await client.Cluster.GetTimestampsAsync(1, cancellationToken).ConfigureAwait(false);
+            await client.Connection.GetTimestampsAsync(1, cancellationToken).ConfigureAwait(false);
             return HealthCheckResult.Healthy();
         }
         catch (TikvException e)

@@ -23,7 +23,7 @@ internal sealed partial class RawClient
             async () =>
             {
                 var operation = new CallDescription("batch get of", Count: keys.Count);
-                var call = await cluster
+                var call = await connection
                     .StartAsync(operation, RetrySafety.Read, cancellationToken)
                     .ConfigureAwait(false);
                 var items = ItemsOf(keys);
@@ -73,7 +73,7 @@ internal sealed partial class RawClient
                 }
 
                 var operation = new CallDescription($"batch put of {pairs.Count} pairs{PartialWriteNote}");
-                var call = await cluster
+                var call = await connection
                     .StartAsync(operation, RetrySafety.IdempotentWrite, cancellationToken)
                     .ConfigureAwait(false);
                 var last = new Dictionary<ByteString, int>();
@@ -117,7 +117,7 @@ internal sealed partial class RawClient
             async () =>
             {
                 var operation = new CallDescription($"batch delete of {keys.Count} keys{PartialWriteNote}");
-                var call = await cluster
+                var call = await connection
                     .StartAsync(operation, RetrySafety.IdempotentWrite, cancellationToken)
                     .ConfigureAwait(false);
                 await Batcher

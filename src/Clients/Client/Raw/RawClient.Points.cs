@@ -27,7 +27,7 @@ internal sealed partial class RawClient
         {
             Check(RequestLimits.CheckEntry(key.Span, value.Length));
             var seconds = TtlSeconds(ttl);
-            var call = await cluster
+            var call = await connection
                 .StartAsync(
                     new CallDescription("put of key", key.Memory),
                     RetrySafety.IdempotentWrite,
@@ -50,7 +50,7 @@ internal sealed partial class RawClient
         Telemetry.ObserveAsync("raw.delete", async () =>
         {
             Check(RequestLimits.CheckKey(key.Span));
-            var call = await cluster
+            var call = await connection
                 .StartAsync(
                     new CallDescription("delete of key", key.Memory),
                     RetrySafety.IdempotentWrite,
@@ -76,7 +76,7 @@ internal sealed partial class RawClient
                     ?? RequestLimits.CheckEntry(key.Span, expected?.Length ?? 0)
             );
             var seconds = TtlSeconds(ttl);
-            var call = await cluster
+            var call = await connection
                 .StartAsync(
                     new CallDescription("compare-and-swap of key", key.Memory),
                     RetrySafety.ConditionalWrite,
@@ -105,14 +105,14 @@ internal sealed partial class RawClient
         Telemetry.ObserveAsync<RawTtl?>("raw.get_ttl", async () =>
         {
             Check(RequestLimits.CheckKey(key.Span));
-            var call = await cluster
+            var call = await connection
                 .StartAsync(
                     new CallDescription("reading the TTL of key", key.Memory),
                     RetrySafety.Read,
                     cancellationToken
                 )
                 .ConfigureAwait(false);
-            if (cluster.Pd.IsTikv && Keys.ApiVersion == APIVersion.V1)
+            if (connection.Pd.IsTikv && Keys.ApiVersion == APIVersion.V1)
                 throw new InvalidRequestException(
                     "API mode v1 has no TTLs, and a request for one would crash TiKV. "
                         + "If the cluster has another mode, set the option ApiVersion, or give tkv --api"
@@ -134,7 +134,7 @@ internal sealed partial class RawClient
         where T : class
     {
         Check(RequestLimits.CheckKey(key.Span));
-        var call = await cluster
+        var call = await connection
             .StartAsync(new CallDescription("get of key", key.Memory), RetrySafety.Read, cancellationToken)
             .ConfigureAwait(false);
         var requestKey = Keys.ToRequestKey(key.Span);

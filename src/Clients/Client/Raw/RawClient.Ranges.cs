@@ -13,7 +13,7 @@ internal sealed partial class RawClient
         Telemetry.ObserveAsync("raw.delete_range", async () =>
         {
             var operation = new CallDescription($"delete of range {Describe(start, end)}{PartialWriteNote}");
-            var call = await cluster
+            var call = await connection
                 .StartAsync(operation, RetrySafety.IdempotentWrite, cancellationToken)
                 .ConfigureAwait(false);
             await ForEachRegionAsync<RawDeleteRangeResponse>(
@@ -34,7 +34,7 @@ internal sealed partial class RawClient
         {
             var total = new RawChecksum();
             var operation = new CallDescription($"checksum of range {Describe(start, end)}");
-            var call = await cluster.StartAsync(operation, RetrySafety.Read, cancellationToken).ConfigureAwait(false);
+            var call = await connection.StartAsync(operation, RetrySafety.Read, cancellationToken).ConfigureAwait(false);
             await ForEachRegionAsync<RawChecksumResponse>(
                     call,
                     start,

@@ -31,7 +31,7 @@ internal sealed partial class RawClient
         var results = new IReadOnlyList<Pair>[ranges.Count];
         var parallel = new ParallelOptions
         {
-            MaxDegreeOfParallelism = cluster.Environment.Options.MaxParallelShares,
+            MaxDegreeOfParallelism = connection.Environment.Options.MaxParallelShares,
             CancellationToken = cancellationToken,
         };
         await Parallel
@@ -48,14 +48,14 @@ internal sealed partial class RawClient
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        await cluster.StartAsync("starting a scan", RetrySafety.Read, cancellationToken).ConfigureAwait(false);
+        await connection.StartAsync("starting a scan", RetrySafety.Read, cancellationToken).ConfigureAwait(false);
         var cursor = new ScanCursor(
             Keys.ToRequestStart(range.Start.Span),
             Keys.ToRequestEnd(range.End.Span),
             options.Reverse
         );
         var left = options.Limit ?? int.MaxValue;
-        var size = cluster.NewPageSize();
+        var size = connection.NewPageSize();
         while (left > 0 && !cursor.IsDone)
         {
             var page = await Telemetry
@@ -78,7 +78,7 @@ internal sealed partial class RawClient
     )
     {
         var from = options.Reverse ? range.End : range.Start;
-        var call = cluster.Start(new CallDescription("scan from", from.Memory), RetrySafety.Read, cancellationToken);
+        var call = connection.Start(new CallDescription("scan from", from.Memory), RetrySafety.Read, cancellationToken);
         while (true)
         {
             var region = await cursor.LocateAsync(Router, call).ConfigureAwait(false);

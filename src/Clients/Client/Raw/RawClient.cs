@@ -5,17 +5,17 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Raw;
 
-internal sealed partial class RawClient(ClusterConnection cluster) : IRawClient
+internal sealed partial class RawClient(ClusterConnection connection) : IRawClient
 {
-    public ITikvSerializer Serializer => cluster.Environment.Options.Serializer;
+    public ITikvSerializer Serializer => connection.Environment.Options.Serializer;
 
-    private RegionRouter Router => cluster.Router;
+    private RegionRouter Router => connection.Router;
 
-    private RegionBatcher Batcher => new(Router, cluster.Environment);
+    private RegionBatcher Batcher => new(Router, connection.Environment);
 
-    private RawKeySpace Keys => cluster.Keys;
+    private RawKeySpace Keys => connection.Keys;
 
-    private ClientTelemetry Telemetry => cluster.Environment.Telemetry;
+    private ClientTelemetry Telemetry => connection.Environment.Telemetry;
 
     private static void Check(string? error)
     {

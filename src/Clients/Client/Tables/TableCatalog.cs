@@ -19,25 +19,25 @@ internal sealed record DefinitionLease(TableDefinition Definition, ulong FirstRe
 }
 
 /// <summary>Reads, caches and changes the definitions of tables for one client. Thread-safe.</summary>
-internal sealed class TableCatalog(TxnContext cluster)
+internal sealed class TableCatalog(TxnContext context)
 {
     private static readonly ConditionalWeakTable<TxnContext, TableCatalog> _catalogs = [];
     private static readonly TransactionOptions _snapshotIsolation = new() { Isolation = TransactionIsolation.Snapshot };
 
     private readonly ConcurrentDictionary<string, DefinitionLease> _leases = [];
 
-    public TransactionClient Client { get; } = new(cluster);
+    public TransactionClient Client { get; } = new(context);
 
     public static TableCatalog Of(IKeyReader reader)
     {
-        var cluster = reader switch
+        var context = reader switch
         {
-            Transaction transaction => transaction.Cluster,
-            Snapshot snapshot => snapshot.Cluster,
-            TransactionClient client => client.Cluster,
+            Transaction transaction => transaction.Context,
+            Snapshot snapshot => snapshot.Context,
+            TransactionClient client => client.Context,
             _ => throw Unsupported(reader),
         };
-        return _catalogs.GetValue(cluster, static own => new(own));
+        return _catalogs.GetValue(context, static own => new(own));
     }
 
     public static InvalidRequestException Unsupported(IKeyReader? reader) =>
@@ -50,7 +50,7 @@ internal sealed class TableCatalog(TxnContext cluster)
     public async ValueTask<DefinitionLease> OpenAsync(TableSchema table, CancellationToken cancellation)
     {
         var lease = _leases.GetValueOrDefault(table.Name);
-        if (lease is { Definition.IsWritable: true } && cluster.EstimatedTimestamp < lease.RenewalTime)
+        if (lease is { Definition.IsWritable: true } && context.EstimatedTimestamp < lease.RenewalTime)
             return lease;
         while (true)
         {
@@ -73,9 +73,9 @@ internal sealed class TableCatalog(TxnContext cluster)
     /// <summary>Creates a table and those related to it, unless they exist.</summary>
     public async Task CreateAsync(TableSchema table, CancellationToken cancellation)
     {
-        await cluster.StartReadAsync("creating a table", cancellation).ConfigureAwait(false);
+        await context.StartReadAsync("creating a table", cancellation).ConfigureAwait(false);
         var tables = table.FindRelated();
-        if (cluster.IsTikv && tables.Exists(related => related.Children.Count > 0))
+        if (context.IsTikv && tables.Exists(related => related.Children.Count > 0))
             throw new InvalidRequestException("references need a cluster of TiKvActors: TiKV cannot validate reads");
         await EditAsync(editor => editor.CreateAsync(tables), cancellation).ConfigureAwait(false);
     }
@@ -131,13 +131,13 @@ internal sealed class TableCatalog(TxnContext cluster)
     {
         while (true)
         {
-            var call = cluster.Start("waiting for the lease of a table", RetrySafety.Read, cancellation);
-            var now = await cluster.TimestampAsync(call).ConfigureAwait(false);
+            var call = context.Start("waiting for the lease of a table", RetrySafety.Read, cancellation);
+            var now = await context.TimestampAsync(call).ConfigureAwait(false);
             if (now >= timestamp)
                 return;
             var milliseconds = TimestampLayout.Physical((long)(timestamp - now)) + 1;
             // A cancelled Delay would continue on another thread, which a simulation cannot replay.
-            await Task.Delay(TimeSpan.FromMilliseconds(milliseconds), cluster.Time, CancellationToken.None)
+            await Task.Delay(TimeSpan.FromMilliseconds(milliseconds), context.Time, CancellationToken.None)
                 .WaitAsync(cancellation)
                 .ConfigureAwait(false);
         }
@@ -148,10 +148,10 @@ internal sealed class TableCatalog(TxnContext cluster)
     {
         try
         {
-            await EditAsync(editor => editor.HoldAsync(table, record, duration), cluster.Closing).ConfigureAwait(false);
-            await ReadLatestAsync(table, cluster.Closing).ConfigureAwait(false);
+            await EditAsync(editor => editor.HoldAsync(table, record, duration), context.Closing).ConfigureAwait(false);
+            await ReadLatestAsync(table, context.Closing).ConfigureAwait(false);
         }
-        catch (Exception) when (cluster.Closing.IsCancellationRequested)
+        catch (Exception) when (context.Closing.IsCancellationRequested)
         {
             // A client that is closed doesn't retry its deletion.
         }

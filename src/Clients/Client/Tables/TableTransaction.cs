@@ -32,9 +32,9 @@ internal sealed class TableTransaction(Transaction transaction) : ITransactionLa
     /// <summary>Waits for earlier calls.</summary>
     public async Task<IDisposable> TakeTurnAsync(CancellationToken cancellation)
     {
-        var cluster = transaction.Cluster;
-        return await cluster
-            .CallTurns.EnterAsync(this, cluster.Options.MaxTransactionTime, cancellation)
+        var context = transaction.Context;
+        return await context
+            .Calls.EnterAsync(this, context.Options.MaxTransactionTime, cancellation)
             .ConfigureAwait(false)
             ?? throw new DeadlineExceededException("earlier calls of the transaction have exceeded MaxTransactionTime");
     }
@@ -115,7 +115,7 @@ internal sealed class TableTransaction(Transaction transaction) : ITransactionLa
     {
         var holds = (await Catalog.OpenAsync(parent, cancellation).ConfigureAwait(false)).Definition.Holds;
         var isHeld =
-            holds.Count > 0 && holds.GetValueOrDefault(key.ToString()) > transaction.Cluster.EstimatedTimestamp;
+            holds.Count > 0 && holds.GetValueOrDefault(key.ToString()) > transaction.Context.EstimatedTimestamp;
         if (isHeld && !_deletedParents.Contains((parent, key)))
             throw transaction.Fail(
                 new TxnRetryableException(
@@ -163,11 +163,11 @@ internal sealed class TableTransaction(Transaction transaction) : ITransactionLa
             lost = _deletedParents.FirstOrDefault(parent => parent.Table.Children.Exists(r => HasEntry(r, parent.Key)));
         if (lost.Table is not { } table)
             return;
-        var cluster = transaction.Cluster;
+        var context = transaction.Context;
         // Other clients need a lease to notice the hold. Then one attempt may still fail, and the next one must fit.
-        var attempt = Math.Min(cluster.HighestTimestamp - transaction.ReadTimestamp, DefinitionLease.Duration);
+        var attempt = Math.Min(context.HighestTimestamp - transaction.ReadTimestamp, DefinitionLease.Duration);
         var duration = DefinitionLease.Duration + 3 * attempt;
-        cluster.Background.Run(() => Catalog.HoldAsync(table.Name, lost.Key, duration));
+        context.Background.Run(() => Catalog.HoldAsync(table.Name, lost.Key, duration));
 
         bool HasEntry(IndexSchema reference, TupleKey parent)
         {

@@ -163,7 +163,7 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
     {
         while (parents.Count > 0)
         {
-            var count = Math.Min(parents.Count, _transaction.Cluster.Options.MaxParallelShares);
+            var count = Math.Min(parents.Count, _transaction.Context.Options.MaxParallelShares);
             var searches = Enumerable.Range(0, count).Select(_ => parents.Dequeue()).ToList();
             var scans = searches.ConvertAll(s => ScanChildren(s.Reference, s.Parent).GetAsyncEnumerator(cancellation));
             try

@@ -7,17 +7,17 @@ namespace TiKvActors.Client.Transactions;
 /// <summary>Keeps a transaction's primary lock from expiring, until it is disposed of. Thread-safe.</summary>
 internal sealed class HeartBeat : IDisposable
 {
-    private readonly TxnContext _cluster;
+    private readonly TxnContext _context;
     private readonly ByteString _primary;
     private readonly ulong _startTs;
     private readonly CancellationTokenSource _end;
 
-    public HeartBeat(TxnContext cluster, ByteString primary, ulong startTs)
+    public HeartBeat(TxnContext context, ByteString primary, ulong startTs)
     {
-        _cluster = cluster;
+        _context = context;
         _primary = primary;
         _startTs = startTs;
-        _end = CancellationTokenSource.CreateLinkedTokenSource(cluster.Closing);
+        _end = CancellationTokenSource.CreateLinkedTokenSource(context.Closing);
         _ = BeatAsync(_end.Token);
     }
 
@@ -29,16 +29,16 @@ internal sealed class HeartBeat : IDisposable
 
     private async Task BeatAsync(CancellationToken end)
     {
-        var interval = _cluster.Options.LockTtl / 2;
-        var pause = Task.Delay(interval, _cluster.Time, end);
-        for (var age = interval; age < _cluster.Options.MaxTransactionTime; age += interval)
+        var interval = _context.Options.LockTtl / 2;
+        var pause = Task.Delay(interval, _context.Time, end);
+        for (var age = interval; age < _context.Options.MaxTransactionTime; age += interval)
         {
             await pause.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (end.IsCancellationRequested)
                 return;
             // Start the next interval before this heartbeat. If the heartbeat fails only after the whole interval, the
             // next one is sent immediately.
-            pause = Task.Delay(interval, _cluster.Time, end);
+            pause = Task.Delay(interval, _context.Time, end);
             try
             {
                 await BeatOnceAsync(end).ConfigureAwait(false);
@@ -55,12 +55,12 @@ internal sealed class HeartBeat : IDisposable
     /// </summary>
     private Task BeatOnceAsync(CancellationToken end)
     {
-        var call = _cluster.Start("heartbeat of a transaction", RetrySafety.Read, end, _cluster.Options.LockTtl / 2);
-        return _cluster.Router.SendAsync<TxnHeartBeatResponse>(call, _primary, () => new TxnHeartBeatRequest
+        var call = _context.Start("heartbeat of a transaction", RetrySafety.Read, end, _context.Options.LockTtl / 2);
+        return _context.Router.SendAsync<TxnHeartBeatResponse>(call, _primary, () => new TxnHeartBeatRequest
             {
                 PrimaryLock = _primary,
                 StartVersion = _startTs,
-                AdviseLockTtl = _cluster.LockTtl(_startTs, _cluster.Options.LockTtl),
+                AdviseLockTtl = _context.LockTtl(_startTs, _context.Options.LockTtl),
             });
     }
 }

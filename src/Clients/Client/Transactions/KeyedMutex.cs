@@ -25,15 +25,15 @@ internal sealed class KeyedMutex<TKey>(IContinuationQueue callers, TimeProvider 
     }
 
     /// <returns>
-    /// The caller's turn. Disposing of it lets the next caller run. Null if the turn did not come in time.
+    /// The caller's ticket. Disposing of it lets the next caller run. Null after the timeout.
     /// </returns>
-    public async Task<Turn?> EnterAsync(TKey key, TimeSpan timeout, CancellationToken cancellation)
+    public async Task<Ticket?> EnterAsync(TKey key, TimeSpan timeout, CancellationToken cancellation)
     {
         var waiter = new TaskCompletionSource();
         lock (_byKey)
         {
             if (_byKey.TryAdd(key, []))
-                return new Turn(this, key);
+                return new Ticket(this, key);
             _byKey[key].Enqueue(waiter);
         }
 
@@ -41,7 +41,7 @@ internal sealed class KeyedMutex<TKey>(IContinuationQueue callers, TimeProvider 
             .Task.WaitAsync(timeout > TimeSpan.Zero ? timeout : TimeSpan.Zero, time, cancellation)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!waiter.TrySetCanceled(CancellationToken.None))
-            return new Turn(this, key);
+            return new Ticket(this, key);
         cancellation.ThrowIfCancellationRequested();
         return null;
     }
@@ -65,15 +65,15 @@ internal sealed class KeyedMutex<TKey>(IContinuationQueue callers, TimeProvider 
         });
     }
 
-    public sealed class Turn(KeyedMutex<TKey> queues, TKey key) : IDisposable
+    public sealed class Ticket(KeyedMutex<TKey> queues, TKey key) : IDisposable
     {
         private TKey? _held = key;
 
-        /// <summary>Null once the turn has ended.</summary>
+        /// <summary>Null once the ticket is returned.</summary>
         public TKey? Key => _held;
 
         /// <summary>
-        /// Ends the turn if its holder has to wait for another key, whose owner may be waiting for this turn.
+        /// Returns the ticket if its holder has to wait for another key, whose owner may be waiting for this one.
         /// </summary>
         public void NoteWaitFor(TKey awaited)
         {

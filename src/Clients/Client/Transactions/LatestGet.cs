@@ -8,39 +8,39 @@ namespace TiKvActors.Client.Transactions;
 /// </summary>
 internal static class LatestGet
 {
-    public static async Task<byte[]?> RunAsync(TxnContext cluster, TikvBytes key, CancellationToken cancellationToken)
+    public static async Task<byte[]?> RunAsync(TxnContext context, TikvBytes key, CancellationToken cancellationToken)
     {
-        var call = await cluster
+        var call = await context
             .StartReadAsync(new CallDescription("get of key", key.Memory), cancellationToken)
             .ConfigureAwait(false);
-        var requestKey = cluster.RequestKey(key);
+        var requestKey = context.RequestKey(key);
         // TiKV would ignore the fence.
-        if (!cluster.IsTikv)
+        if (!context.IsTikv)
         {
-            var response = await cluster
+            var response = await context
                 .Router.SendAsync<GetResponse>(call, requestKey, NewRequest)
                 .ConfigureAwait(false);
             if (response.Error is null)
                 return response.NotFound ? null : response.Value.ToByteArray();
             if (response.Error is { Conflict: null, Locked: null })
-                throw KeyErrorConverter.ToException(response.Error, call, cluster.Keys);
+                throw KeyErrorConverter.ToException(response.Error, call, context.Keys);
         }
 
         // A snapshot ignores the locks of later transactions, so the writers of a hot key can't starve it.
-        using var now = new Snapshot(cluster, await cluster.TimestampAsync(call).ConfigureAwait(false));
+        using var now = new Snapshot(context, await context.TimestampAsync(call).ConfigureAwait(false));
         return await now.GetAsync(call, requestKey).ConfigureAwait(false);
 
         GetRequest NewRequest()
         {
-            var context = cluster.Router.NewContext();
+            var requestContext = context.Router.NewContext();
             // Only this level reports the locks of all writes: SI ignores primary locks here, and RC ignores all.
-            context.IsolationLevel = IsolationLevel.RccheckTs;
+            requestContext.IsolationLevel = IsolationLevel.RccheckTs;
             return new GetRequest
             {
-                Context = context,
+                Context = requestContext,
                 Key = requestKey,
                 Version = ulong.MaxValue,
-                FenceTs = cluster.HighestTimestamp,
+                FenceTs = context.HighestTimestamp,
             };
         }
     }

@@ -13,7 +13,7 @@ internal sealed record LockedPage(IReadOnlyList<KvPair> Pairs, ReadRange? Rest);
 /// <param name="readTs">The timestamp of the transaction's snapshot.</param>
 /// <param name="primary">Null if the first key that is locked becomes the primary key.</param>
 internal sealed class LockAvailableCall(
-    TxnContext cluster,
+    TxnContext context,
     ulong startTs,
     ulong readTs,
     ByteString? primary,
@@ -33,12 +33,12 @@ internal sealed class LockAvailableCall(
         var start = range.Start;
         while (true)
         {
-            var now = await cluster.ApproximateNowAsync(call.ForAuxiliaryRequests()).ConfigureAwait(false);
-            var region = await cluster.Router.LocateAsync(call, start).ConfigureAwait(false);
+            var now = await context.ApproximateNowAsync(call.ForAuxiliaryRequests()).ConfigureAwait(false);
+            var region = await context.Router.LocateAsync(call, start).ConfigureAwait(false);
             var part = new ReadRange(start, KeyRanges.MinEnd(range.End, region.End));
             Requested = part;
             var lostBefore = call.LostResponses;
-            var response = await cluster
+            var response = await context
                 .Router.TryAsync<LockAvailableResponse>(call, region, () => Request(part, now))
                 .ConfigureAwait(false);
             if (response is null)
@@ -64,25 +64,25 @@ internal sealed class LockAvailableCall(
             }
 
             Requested = null;
-            var met = KeyErrorConverter.LocksIn(response.Errors, call, cluster.Keys);
-            await cluster.Locks.ResolveOrSkipAsync(call, met, readTs, _alive).ConfigureAwait(false);
+            var met = KeyErrorConverter.LocksIn(response.Errors, call, context.Keys);
+            await context.Locks.ResolveOrSkipAsync(call, met, readTs, _alive).ConfigureAwait(false);
         }
     }
 
     private LockAvailableRequest Request(ReadRange part, ulong now)
     {
-        var context = cluster.Router.NewContext();
-        _alive.AddTo(context);
+        var requestContext = context.Router.NewContext();
+        _alive.AddTo(requestContext);
         return new LockAvailableRequest
         {
-            Context = context,
+            Context = requestContext,
             StartKey = part.Start,
             EndKey = part.End,
             Limit = (uint)limit,
             PrimaryLock = primary ?? ByteString.Empty,
             StartVersion = startTs,
             ForUpdateTs = readTs,
-            LockTtl = cluster.LockTtl(startTs, cluster.Options.LockTtl),
+            LockTtl = context.LockTtl(startTs, context.Options.LockTtl),
             CurrentTs = now,
         };
     }

@@ -14,13 +14,13 @@ internal sealed class LockResolver
 {
     private const int LocksPerScan = 256;
 
-    private readonly TxnContext _cluster;
+    private readonly TxnContext _context;
     private readonly TransactionResolver _transactions;
     private readonly ConcurrentDictionary<ulong, byte> _resolving = new();
 
-    public LockResolver(TxnContext cluster)
+    public LockResolver(TxnContext context)
     {
-        _cluster = cluster;
+        _context = context;
         _transactions = new TransactionResolver(ResolveInBackground);
     }
 
@@ -31,8 +31,8 @@ internal sealed class LockResolver
     public async Task ResolveForReadAsync(Call call, IReadOnlyList<LockInfo> locks, ulong readTs, BypassedLocks passed)
     {
         LockInfo? inTheWay = null;
-        var requests = new Requests(_cluster, call);
-        var now = await _cluster.ApproximateNowAsync(call.ForAuxiliaryRequests()).ConfigureAwait(false);
+        var requests = new Requests(_context, call);
+        var now = await _context.ApproximateNowAsync(call.ForAuxiliaryRequests()).ConfigureAwait(false);
         await TransactionResolver
             .ForEachAsync(locks.GroupBy(l => l.LockVersion), async ofOne =>
             {
@@ -66,9 +66,9 @@ internal sealed class LockResolver
     /// <returns>A lock that could not be removed; null if none.</returns>
     public async Task<LockInfo?> ClearAsync(Call call, IReadOnlyList<LockInfo> locks)
     {
-        var now = await _cluster.ApproximateNowAsync(call.ForAuxiliaryRequests()).ConfigureAwait(false);
+        var now = await _context.ApproximateNowAsync(call.ForAuxiliaryRequests()).ConfigureAwait(false);
         var inTheWay = (
-            await _transactions.ClearAsync(new Requests(_cluster, call), locks, now).ConfigureAwait(false)
+            await _transactions.ClearAsync(new Requests(_context, call), locks, now).ConfigureAwait(false)
         ).FirstOrDefault();
         NoteLock(call, inTheWay ?? locks[0]);
         return inTheWay;
@@ -82,10 +82,10 @@ internal sealed class LockResolver
     public async Task ResolveOrSkipAsync(Call call, IReadOnlyList<LockInfo> locks, ulong readTs, BypassedLocks skipped)
     {
         NoteLock(call, locks[0]);
-        var now = await _cluster.ApproximateNowAsync(call.ForAuxiliaryRequests()).ConfigureAwait(false);
+        var now = await _context.ApproximateNowAsync(call.ForAuxiliaryRequests()).ConfigureAwait(false);
         var puts = new List<LockInfo>();
         foreach (
-            var alive in await _transactions.ClearAsync(new Requests(_cluster, call), locks, now).ConfigureAwait(false)
+            var alive in await _transactions.ClearAsync(new Requests(_context, call), locks, now).ConfigureAwait(false)
         )
         {
             if (alive.LockType == Op.Put)
@@ -116,12 +116,12 @@ internal sealed class LockResolver
     public async Task<List<LockInfo>> FindAsync(Call call, ulong startTs, ByteString start, ByteString end)
     {
         var found = new List<LockInfo>();
-        await _cluster.Router.WalkAsync(call.ForAuxiliaryRequests, start, end, ScanAsync).ConfigureAwait(false);
+        await _context.Router.WalkAsync(call.ForAuxiliaryRequests, start, end, ScanAsync).ConfigureAwait(false);
         return found;
 
         async Task<ByteString?> ScanAsync(Call step, CachedRegion region, ByteString from, ByteString to)
         {
-            var page = await _cluster
+            var page = await _context
                 .Router.TryAsync<ScanLockResponse>(step, region, () => new ScanLockRequest
                     {
                         StartKey = from,
@@ -133,7 +133,7 @@ internal sealed class LockResolver
             if (page is null)
                 return null;
             if (page.Error is { } error)
-                throw KeyErrorConverter.ToException(error, step, _cluster.Keys);
+                throw KeyErrorConverter.ToException(error, step, _context.Keys);
             found.AddRange(page.Locks.Where(held => held.LockVersion == startTs));
             return page.Locks.Count < LocksPerScan ? to : KeyRanges.After(page.Locks[^1].Key);
         }
@@ -143,14 +143,14 @@ internal sealed class LockResolver
     /// Removes locks. Their transactions are rolled back unless they are committed, even if they are alive.
     /// </summary>
     public Task AbortAsync(Call call, IReadOnlyList<LockInfo> locks) =>
-        _transactions.ClearAsync(new Requests(_cluster, call), locks, now: ulong.MaxValue);
+        _transactions.ClearAsync(new Requests(_context, call), locks, now: ulong.MaxValue);
 
     /// <summary>
     /// Records a lock as the reason of a failed attempt. If the call's time is over before the next attempt is
     /// answered, its exception names the lock.
     /// </summary>
     public void NoteLock(Call call, LockInfo met) =>
-        call.Failed(FailureKind.Locked, KeyErrorConverter.Describe(met, _cluster.Keys));
+        call.Failed(FailureKind.Locked, KeyErrorConverter.Describe(met, _context.Keys));
 
     /// <summary>
     /// Determines whether a transaction is committed. If its records and locks leave that open, rolls it back.
@@ -162,14 +162,14 @@ internal sealed class LockResolver
     {
         var asked = new LockInfo { PrimaryLock = primary, LockVersion = startTs };
         var status = await _transactions
-            .CheckAsync(new Requests(_cluster, call), asked, 0, now: ulong.MaxValue, rollBackIfMissing: true)
+            .CheckAsync(new Requests(_context, call), asked, 0, now: ulong.MaxValue, rollBackIfMissing: true)
             .ConfigureAwait(false);
         // GC removes the record of a committed transaction once other transactions have written the key. A missing
         // record then proves nothing.
         if (
             status.State != TxnState.Committed
-            && _cluster.SafePoints.MayBeCollected(startTs)
-            && startTs < await _cluster.GcSafePointAsync(call).ConfigureAwait(false)
+            && _context.SafePoints.MayBeCollected(startTs)
+            && startTs < await _context.GcSafePointAsync(call).ConfigureAwait(false)
         )
             throw new UndeterminedException(
                 $"the transaction that began at {startTs} is older than the GC safe point, "
@@ -184,12 +184,12 @@ internal sealed class LockResolver
         var startTs = locks[0].LockVersion;
         if (!_resolving.TryAdd(startTs, 0))
             return;
-        _cluster.Background.Run(async () =>
+        _context.Background.Run(async () =>
         {
-            var call = _cluster.Start("resolving locks", RetrySafety.Read, CancellationToken.None);
+            var call = _context.Start("resolving locks", RetrySafety.Read, CancellationToken.None);
             try
             {
-                await _transactions.ResolveAsync(new Requests(_cluster, call), locks, status).ConfigureAwait(false);
+                await _transactions.ResolveAsync(new Requests(_context, call), locks, status).ConfigureAwait(false);
             }
             finally
             {
@@ -199,32 +199,32 @@ internal sealed class LockResolver
     }
 
     /// <summary>Sends requests within the deadline of a call.</summary>
-    private sealed class Requests(TxnContext cluster, Call call) : ILockResolverClient
+    private sealed class Requests(TxnContext context, Call call) : ILockResolverClient
     {
         public Task<T> SendAsync<T>(ByteString key, Func<IRegionRequest> build)
             where T : class, IRegionResponse =>
-            cluster.Router.SendAsync<T>(call.ForAuxiliaryRequests(), key, () => InModeOf(key, build()));
+            context.Router.SendAsync<T>(call.ForAuxiliaryRequests(), key, () => InModeOf(key, build()));
 
         public Task SendAllAsync(
             IEnumerable<ByteString> keys,
             Func<IEnumerable<ByteString>, IRegionRequest> build,
             Action<IRegionResponse, int>? take
         ) =>
-            cluster.SendAllAsync(
+            context.SendAllAsync(
                 call.ForAuxiliaryRequests(),
                 BatchKey.Of(keys),
                 some => InModeOf(some.First(), build(some)),
                 take
             );
 
-        public Exception ToException(KeyError error) => KeyErrorConverter.ToException(error, call, cluster.Keys);
+        public Exception ToException(KeyError error) => KeyErrorConverter.ToException(error, call, context.Keys);
 
         /// <summary>A backup encounters locks inside and outside keyspaces, whichever keys its client has.</summary>
         private IRegionRequest InModeOf(ByteString key, IRegionRequest request)
         {
             if (!KeyspaceKeys.Contains(key.Span))
                 request.Context ??= new Context { ApiVersion = APIVersion.V1 };
-            else if (cluster.IsOutsideOfKeyspaces)
+            else if (context.IsOutsideOfKeyspaces)
                 request.Context ??= new Context { ApiVersion = APIVersion.V2 };
             return request;
         }

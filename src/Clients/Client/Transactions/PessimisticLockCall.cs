@@ -25,7 +25,7 @@ internal sealed record AcquiredLock(ByteString? Value, ulong ForUpdateTs);
 /// <param name="loadsValues">False: an existing key's value may be empty.</param>
 /// <param name="onWait">Called with a key whose pessimistic lock the transaction has to wait for.</param>
 internal sealed class PessimisticLockCall(
-    TxnContext cluster,
+    TxnContext context,
     Call call,
     ulong startTs,
     ulong readTs,
@@ -47,7 +47,7 @@ internal sealed class PessimisticLockCall(
     /// </summary>
     private static readonly TimeSpan FirstStoreWait = TimeSpan.FromMilliseconds(20);
 
-    private readonly long _begin = cluster.Time.GetTimestamp();
+    private readonly long _begin = context.Time.GetTimestamp();
     private readonly AcquiredLock[] _taken = new AcquiredLock[wanted.Count];
 
     /// <summary>
@@ -91,7 +91,7 @@ internal sealed class PessimisticLockCall(
     {
         do
         {
-            var now = await cluster.TimestampAsync(call).ConfigureAwait(false);
+            var now = await context.TimestampAsync(call).ConfigureAwait(false);
             if (await TryAsync(items, now).ConfigureAwait(false))
                 return;
         } while (items.Count == 1);
@@ -107,29 +107,29 @@ internal sealed class PessimisticLockCall(
         _forUpdateTs = forUpdateTs;
         _isForced = items is [var only] && !wanted[only.Index].MustBeUnchanged;
         _conflict = null;
-        await cluster.Shares.RunAsync(call, items, LockAsync, hasLargeResponses: true).ConfigureAwait(false);
+        await context.Batches.RunAsync(call, items, LockAsync, hasLargeResponses: true).ConfigureAwait(false);
         return _conflict is null;
     }
 
-    private async Task<IReadOnlyList<BatchKey>> LockAsync(Call part, CachedRegion region, IReadOnlyList<BatchKey> share)
+    private async Task<IReadOnlyList<BatchKey>> LockAsync(Call part, CachedRegion region, IReadOnlyList<BatchKey> batch)
     {
-        var asked = cluster.Time.GetTimestamp();
+        var asked = context.Time.GetTimestamp();
         var storeWait = _isBlocked ? StoreWait : FirstStoreWait;
         if (RemainingWait < storeWait)
             storeWait = RemainingWait;
-        var response = await cluster
+        var response = await context
             .Router.TryAsync<PessimisticLockResponse>(
                 part,
                 region,
-                () => Request(share, storeWait),
-                isDivisible: share.Count > 1
+                () => Request(batch, storeWait),
+                isDivisible: batch.Count > 1
             )
             .ConfigureAwait(false);
         if (response is null)
-            return share;
+            return batch;
         if (response.Errors.Count == 0)
         {
-            RecordLocks(response, share);
+            RecordLocks(response, batch);
             return [];
         }
 
@@ -138,49 +138,49 @@ internal sealed class PessimisticLockCall(
             if (conflict.Conflict.ConflictCommitTs <= _forUpdateTs)
             {
                 // The key was released, and this transaction has seen its latest version: retry.
-                cluster.Locks.NoteLock(
+                context.Locks.NoteLock(
                     part,
                     new LockInfo { Key = conflict.Conflict.Key, LockVersion = conflict.Conflict.ConflictTs }
                 );
-                return share;
+                return batch;
             }
 
-            _conflict = KeyErrorConverter.ToException(conflict, part, cluster.Keys);
+            _conflict = KeyErrorConverter.ToException(conflict, part, context.Keys);
             return [];
         }
 
-        var met = KeyErrorConverter.LocksIn(response.Errors, part, cluster.Keys);
-        if (await cluster.Locks.ClearAsync(part, met).ConfigureAwait(false) is not { } inTheWay)
-            return share;
+        var met = KeyErrorConverter.LocksIn(response.Errors, part, context.Keys);
+        if (await context.Locks.ClearAsync(part, met).ConfigureAwait(false) is not { } inTheWay)
+            return batch;
         _isBlocked = true;
         if (RemainingWait == TimeSpan.Zero)
             throw new LockTimeoutException(
-                $"{KeyErrorConverter.Describe(inTheWay, cluster.Keys)}, "
+                $"{KeyErrorConverter.Describe(inTheWay, context.Keys)}, "
                     + $"which did not release it within {wait!.Value.TotalSeconds:0.###} s: try again, or wait longer"
             );
         if (inTheWay.LockType == Op.PessimisticLock)
             onWait(inTheWay.Key);
         // A request that has waited at the store is retried immediately, to keep its place in the queue. If the store
         // answered quickly, back off first, to avoid flooding it.
-        if (cluster.Time.GetElapsedTime(asked) < storeWait / 2)
+        if (context.Time.GetElapsedTime(asked) < storeWait / 2)
             await part.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
-        return share;
+        return batch;
     }
 
-    private void RecordLocks(PessimisticLockResponse response, IReadOnlyList<BatchKey> share)
+    private void RecordLocks(PessimisticLockResponse response, IReadOnlyList<BatchKey> batch)
     {
         if (_isForced)
         {
             var result = response.Results[0];
             _forUpdateTs = Math.Max(_forUpdateTs, result.LockedWithConflictTs);
-            _taken[share[0].Index] = new AcquiredLock(result.Existence ? result.Value : null, _forUpdateTs);
+            _taken[batch[0].Index] = new AcquiredLock(result.Existence ? result.Value : null, _forUpdateTs);
             return;
         }
 
-        for (var i = 0; i < share.Count; i++)
+        for (var i = 0; i < batch.Count; i++)
         {
             var value = loadsValues ? response.Values[i] : ByteString.Empty;
-            _taken[share[i].Index] = new AcquiredLock(response.NotFounds[i] ? null : value, _forUpdateTs);
+            _taken[batch[i].Index] = new AcquiredLock(response.NotFounds[i] ? null : value, _forUpdateTs);
         }
     }
 
@@ -188,18 +188,18 @@ internal sealed class PessimisticLockCall(
     {
         get
         {
-            var left = wait - cluster.Time.GetElapsedTime(_begin) ?? TimeSpan.MaxValue;
+            var left = wait - context.Time.GetElapsedTime(_begin) ?? TimeSpan.MaxValue;
             return left > TimeSpan.Zero ? left : TimeSpan.Zero;
         }
     }
 
-    private PessimisticLockRequest Request(IReadOnlyList<BatchKey> share, TimeSpan storeWait) =>
+    private PessimisticLockRequest Request(IReadOnlyList<BatchKey> batch, TimeSpan storeWait) =>
         new()
         {
-            Mutations = { share.Select(i => new Mutation { Op = Op.PessimisticLock, Key = i.RequestKey }) },
+            Mutations = { batch.Select(i => new Mutation { Op = Op.PessimisticLock, Key = i.RequestKey }) },
             PrimaryLock = primary,
             StartVersion = startTs,
-            LockTtl = cluster.LockTtl(startTs, cluster.Options.LockTtl),
+            LockTtl = context.LockTtl(startTs, context.Options.LockTtl),
             ForUpdateTs = _forUpdateTs,
             WaitTimeout = storeWait == TimeSpan.Zero ? -1 : (long)Math.Max(1, storeWait.TotalMilliseconds),
             WaitTimeoutAfterNewOwner = (uint)Math.Min(StoreWait.TotalMilliseconds, RemainingWait.TotalMilliseconds),

@@ -14,7 +14,7 @@ namespace TiKvActors.Client.Transactions;
 /// repeated after the last lock request has been answered, and a lock request is sent only after the last release has
 /// been answered.
 /// </remarks>
-internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, bool loadsValues, Action<ByteString> onWait)
+internal sealed class PessimisticLocks(TxnContext context, ulong startTs, bool loadsValues, Action<ByteString> onWait)
 {
     private readonly CancellationTokenSource _end = new();
 
@@ -64,7 +64,7 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, bool l
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation, _end.Token);
         var operation = new CallDescription("locking", Count: wanted.Count);
-        var call = cluster.Start(operation, RetrySafety.Lock, stop.Token, wait + cluster.Options.CallTimeout);
+        var call = context.Start(operation, RetrySafety.Lock, stop.Token, wait + context.Options.CallTimeout);
         await call.WaitAsync(_released).ConfigureAwait(false);
         var keys = wanted.Select(one => one.Key);
         lock (_gate)
@@ -87,7 +87,7 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, bool l
             try
             {
                 return await new PessimisticLockCall(
-                    cluster,
+                    context,
                     call,
                     startTs,
                     readTs,
@@ -125,7 +125,7 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, bool l
                 foreach (var (own, taken) in chunk.Zip(locks))
                 {
                     if (own.Op is Op.Insert or Op.CheckNotExists && taken.Value is not null)
-                        throw KeyErrorConverter.Exists(own.RequestKey, cluster.Keys);
+                        throw KeyErrorConverter.Exists(own.RequestKey, context.Keys);
                     own.Taken = taken;
                 }
             }
@@ -154,8 +154,8 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, bool l
         CancellationToken cancellation
     )
     {
-        using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation, _end.Token, cluster.Closing);
-        var call = cluster.Start("locking available keys", RetrySafety.Lock, stop.Token);
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation, _end.Token, context.Closing);
+        var call = context.Start("locking available keys", RetrySafety.Lock, stop.Token);
         await call.WaitAsync(_released).ConfigureAwait(false);
         var locking = search.RunAsync(call, RecoverAsync);
         try
@@ -171,7 +171,7 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, bool l
         }
         catch
         {
-            cluster.Background.Run(() => _released = AbandonAsync());
+            context.Background.Run(() => _released = AbandonAsync());
             throw;
         }
 
@@ -206,7 +206,7 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, bool l
             _requested.Clear();
             StopHeartBeat();
             foreach (var range in _failedRanges)
-                cluster.Background.Run(() => ReleaseStraysAsync(range));
+                context.Background.Run(() => ReleaseStraysAsync(range));
             _failedRanges.Clear();
         }
     }
@@ -225,9 +225,9 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, bool l
         lock (_gate)
         {
             if (_requested.Count == 0 && !_end.IsCancellationRequested)
-                _releaseOnClose = cluster.Closing.Register(ReleaseAll);
+                _releaseOnClose = context.Closing.Register(ReleaseAll);
             _end.Token.ThrowIfCancellationRequested();
-            _heartBeat ??= new HeartBeat(cluster, primary, startTs);
+            _heartBeat ??= new HeartBeat(context, primary, startTs);
             _requested.UnionWith(keys);
             var answered = new TaskCompletionSource();
             _answered = answered.Task;
@@ -244,7 +244,7 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, bool l
             if (_requested.Count == 0)
                 StopHeartBeat();
             if (items.Count > 0)
-                cluster.Background.Run(() => _released = ReleaseAsync(items, _answered));
+                context.Background.Run(() => _released = ReleaseAsync(items, _answered));
             _answered = Task.CompletedTask;
         }
     }
@@ -264,22 +264,22 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs, bool l
     /// <summary>Releases the transaction's pessimistic locks in a range, except those that it knows of.</summary>
     private async Task ReleaseStraysAsync(ReadRange range)
     {
-        var call = cluster.Start("looking for stray locks", RetrySafety.Read, CancellationToken.None);
-        var locks = await cluster.Locks.FindAsync(call, startTs, range.Start, range.End).ConfigureAwait(false);
+        var call = context.Start("looking for stray locks", RetrySafety.Read, CancellationToken.None);
+        var locks = await context.Locks.FindAsync(call, startTs, range.Start, range.End).ConfigureAwait(false);
         lock (_gate)
             locks.RemoveAll(held => held.LockType != Op.PessimisticLock || _requested.Contains(held.Key));
         await SendReleaseAsync(BatchKey.Of(locks.Select(held => held.Key))).ConfigureAwait(false);
     }
 
     private Task SendReleaseAsync(IReadOnlyList<BatchKey> items) =>
-        cluster.SendAllAsync(
-            cluster.Start("release of locks", RetrySafety.Read, CancellationToken.None),
+        context.SendAllAsync(
+            context.Start("release of locks", RetrySafety.Read, CancellationToken.None),
             items,
-            share => new PessimisticRollbackRequest
+            batch => new PessimisticRollbackRequest
             {
                 StartVersion = startTs,
                 ForUpdateTs = ulong.MaxValue,
-                Keys = { share },
+                Keys = { batch },
             }
         );
 }

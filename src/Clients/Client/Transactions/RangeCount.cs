@@ -13,17 +13,17 @@ internal readonly record struct CountedRange(long Rows, ByteString? End);
 /// One call of <see cref="IKeyReader.CountAsync"/>. Each request is a scan that asks for a count. A store that doesn't
 /// understand that returns a page of keys.
 /// </summary>
-internal sealed class RangeCount(TxnContext cluster, Snapshot snapshot, CancellationToken cancellation)
+internal sealed class RangeCount(TxnContext context, Snapshot snapshot, CancellationToken cancellation)
 {
     /// <param name="own">The keys of the range whose values a transaction knows, which replace the snapshot's.</param>
     public Task<CountedRange> RunAsync(KeyRange range, int? limit, List<BufferedValue> own) =>
-        cluster.Telemetry.ObserveAsync("txn.count", async () =>
+        context.Telemetry.ObserveAsync("txn.count", async () =>
         {
-            var call = await cluster.StartReadAsync("count", cancellation).ConfigureAwait(false);
+            var call = await context.StartReadAsync("count", cancellation).ConfigureAwait(false);
             await snapshot.EnsureTimestampAsync(call).ConfigureAwait(false);
             var whole = new ReadRange(
-                cluster.Keys.ToRequestStart(range.Start.Span),
-                cluster.Keys.ToRequestEnd(range.End.Span)
+                context.Keys.ToRequestStart(range.Start.Span),
+                context.Keys.ToRequestEnd(range.End.Span)
             );
             var deletions = own.LongCount(mine => mine.Value is null);
             var stored = limit is null
@@ -37,9 +37,9 @@ internal sealed class RangeCount(TxnContext cluster, Snapshot snapshot, Cancella
     private async Task<long> CountStoredAsync(List<BufferedValue> own)
     {
         var stored = 0L;
-        foreach (var chunk in own.Chunk(cluster.Options.MaxBatchRequests))
+        foreach (var chunk in own.Chunk(context.Options.MaxBatchRequests))
         {
-            var keys = Array.ConvertAll(chunk, mine => (TikvBytes)cluster.Keys.ToUserKey(mine.RequestKey).ToArray());
+            var keys = Array.ConvertAll(chunk, mine => (TikvBytes)context.Keys.ToUserKey(mine.RequestKey).ToArray());
             var values = await snapshot.BatchGetAsync(keys, cancellation).ConfigureAwait(false);
             stored += values.Count(value => value is not null);
         }
@@ -50,8 +50,8 @@ internal sealed class RangeCount(TxnContext cluster, Snapshot snapshot, Cancella
     private async Task<CountedRange> CountInParallelAsync(ReadRange whole)
     {
         var parts = new ConcurrentQueue<ReadRange>();
-        await cluster.Router.WalkAsync(NextCall, whole.Start, whole.End, AddPart).ConfigureAwait(false);
-        var workers = Enumerable.Range(0, Math.Min(parts.Count, cluster.Options.MaxParallelShares));
+        await context.Router.WalkAsync(NextCall, whole.Start, whole.End, AddPart).ConfigureAwait(false);
+        var workers = Enumerable.Range(0, Math.Min(parts.Count, context.Options.MaxParallelShares));
         var counts = await Task.WhenAll(workers.Select(_ => WorkAsync())).ConfigureAwait(false);
         return new CountedRange(counts.Sum(), End: null);
 
@@ -80,17 +80,17 @@ internal sealed class RangeCount(TxnContext cluster, Snapshot snapshot, Cancella
 
     private async Task<CountedRange> CountAsync(ReadRange range, long limit)
     {
-        var size = cluster.NewPageSize();
+        var size = context.NewPageSize();
         var replicas = snapshot.ChooseReplicas();
         var counted = new CountedRange(0, End: null);
-        await cluster.Router.WalkAsync(NextCall, range.Start, range.End, StepAsync).ConfigureAwait(false);
+        await context.Router.WalkAsync(NextCall, range.Start, range.End, StepAsync).ConfigureAwait(false);
         return counted;
 
         async Task<ByteString?> StepAsync(Call call, CachedRegion region, ByteString start, ByteString end)
         {
             var left = limit - counted.Rows;
             var pageRows = size.Next(left);
-            var page = await cluster
+            var page = await context
                 .Router.TryAsync<ScanResponse>(call, region, NewRequest, replicas, isDivisible: pageRows > 1)
                 .ConfigureAwait(false);
             if (page is null)
@@ -135,5 +135,5 @@ internal sealed class RangeCount(TxnContext cluster, Snapshot snapshot, Cancella
             CountEnd = page.Pairs.Count < pageRows ? ByteString.Empty : KeyRanges.After(page.Pairs[^1].Key),
         };
 
-    private Call NextCall() => cluster.Start("count", RetrySafety.Read, cancellation);
+    private Call NextCall() => context.Start("count", RetrySafety.Read, cancellation);
 }

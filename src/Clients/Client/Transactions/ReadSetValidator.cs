@@ -11,7 +11,7 @@ namespace TiKvActors.Client.Transactions;
 /// </summary>
 /// <param name="ranges">The ranges to check: ascending, and without overlaps.</param>
 internal sealed class ReadSetValidator(
-    TxnContext cluster,
+    TxnContext context,
     TransactionSnapshot snapshot,
     ReadSet reads,
     List<ReadRange> ranges
@@ -22,7 +22,7 @@ internal sealed class ReadSetValidator(
 
     /// <returns>Null if the transaction prewrites every key that it has read, which protects these keys.</returns>
     public static ReadSetValidator? Of(
-        TxnContext cluster,
+        TxnContext context,
         TransactionSnapshot snapshot,
         ReadSet reads,
         WriteBuffer writes
@@ -33,7 +33,7 @@ internal sealed class ReadSetValidator(
         if (snapshot.Current != snapshot.Start)
             unprotected = unprotected.SelectMany(range => WithoutOwnKeys(range, writes));
         var ranges = unprotected.ToList();
-        return ranges.Count == 0 ? null : new ReadSetValidator(cluster, snapshot, reads, ranges);
+        return ranges.Count == 0 ? null : new ReadSetValidator(context, snapshot, reads, ranges);
     }
 
     /// <param name="commitTs">A timestamp that PD has issued after the last prewrite.</param>
@@ -41,8 +41,8 @@ internal sealed class ReadSetValidator(
     public Task RunAsync(Call call, ulong commitTs)
     {
         var items = ranges.Select((range, i) => new BatchKey(i, range.Start, range.Start.Length + range.End.Length));
-        return cluster.Shares.RunAsync(call, [.. items], (part, region, share) =>
-            CheckAsync(part, region, share, commitTs)
+        return context.Batches.RunAsync(call, [.. items], (part, region, batch) =>
+            CheckAsync(part, region, batch, commitTs)
         );
     }
 
@@ -63,38 +63,38 @@ internal sealed class ReadSetValidator(
             };
     }
 
-    /// <param name="share">The key of each item is where the rest of its range begins.</param>
+    /// <param name="batch">The key of each item is where the rest of its range begins.</param>
     /// <returns>The ranges that are not checked to their ends.</returns>
     private async Task<IReadOnlyList<BatchKey>> CheckAsync(
         Call call,
         CachedRegion region,
-        IReadOnlyList<BatchKey> share,
+        IReadOnlyList<BatchKey> batch,
         ulong commitTs
     )
     {
-        var response = await cluster
-            .Router.TryAsync<CheckReadsResponse>(call, region, () => Request(region, share, commitTs))
+        var response = await context
+            .Router.TryAsync<CheckReadsResponse>(call, region, () => Request(region, batch, commitTs))
             .ConfigureAwait(false);
         switch (response)
         {
             case null:
-                return share;
+                return batch;
             case { Error.Locked: { } met }:
                 await WaitForAsync(call, met).ConfigureAwait(false);
-                return share;
+                return batch;
             case { Error.Conflict: { } conflict }:
                 throw Conflict(conflict.Key, "wrote", conflict.ConflictCommitTs);
             case { Error: { } error }:
-                throw KeyErrorConverter.ToException(error, call, cluster.Keys);
+                throw KeyErrorConverter.ToException(error, call, context.Keys);
             default:
-                return Rest(share, response.ResumeKey.IsEmpty ? region.End : response.ResumeKey);
+                return Rest(batch, response.ResumeKey.IsEmpty ? region.End : response.ResumeKey);
         }
     }
 
-    private CheckReadsRequest Request(CachedRegion region, IReadOnlyList<BatchKey> share, ulong commitTs)
+    private CheckReadsRequest Request(CachedRegion region, IReadOnlyList<BatchKey> batch, ulong commitTs)
     {
         var request = new CheckReadsRequest { StartVersion = snapshot.Current.Timestamp, CommitVersion = commitTs };
-        foreach (var item in share)
+        foreach (var item in batch)
         {
             var end = KeyRanges.MinEnd(ranges[item.Index].End, region.End);
             request.Ranges.Add(new Protocol.Kvrpcpb.KeyRange { StartKey = item.RequestKey, EndKey = end });
@@ -104,9 +104,9 @@ internal sealed class ReadSetValidator(
     }
 
     /// <param name="reached">The keys below this one are checked; all keys if it is empty.</param>
-    private List<BatchKey> Rest(IReadOnlyList<BatchKey> share, ByteString reached) =>
+    private List<BatchKey> Rest(IReadOnlyList<BatchKey> batch, ByteString reached) =>
         [
-            .. share
+            .. batch
                 .Where(item => RegionKeys.CompareEnds(ranges[item.Index].End.Span, reached.Span) > 0)
                 .Select(item => item with { RequestKey = KeyRanges.MaxStart(item.RequestKey, reached) }),
         ];
@@ -118,7 +118,7 @@ internal sealed class ReadSetValidator(
     /// </summary>
     private async Task WaitForAsync(Call call, LockInfo met)
     {
-        if (await cluster.Locks.ClearAsync(call, [met]).ConfigureAwait(false) is null)
+        if (await context.Locks.ClearAsync(call, [met]).ConfigureAwait(false) is null)
             return;
         if (met.LockVersion > snapshot.Start.Timestamp)
             throw Conflict(met.Key, "is writing", commitTs: 0);
@@ -131,7 +131,7 @@ internal sealed class ReadSetValidator(
         var read = range.IsOneKey
             ? "which this one has read"
             : $"in the range {Describe(range)} that this one has read";
-        var userKey = cluster.Keys.ToUserKey(key).ToArray();
+        var userKey = context.Keys.ToUserKey(key).ToArray();
         return new WriteConflictException(
             $"another transaction {verb} key {KeyText.Brief(userKey)}, {read}: run this one again",
             userKey,
@@ -155,5 +155,5 @@ internal sealed class ReadSetValidator(
 
     /// <returns>Empty if the bound is no limit.</returns>
     private ReadOnlySpan<byte> ToUserBound(ByteString bound) =>
-        cluster.Keys.Contains(bound) ? cluster.Keys.ToUserKey(bound).Span : [];
+        context.Keys.Contains(bound) ? context.Keys.ToUserKey(bound).Span : [];
 }

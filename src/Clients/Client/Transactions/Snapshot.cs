@@ -11,7 +11,7 @@ namespace TiKvActors.Client.Transactions;
 /// The timestamp to read at. 0: the first read determines it and holds it in <see cref="ServiceSafePointUpdater"/>;
 /// the transaction that owns the snapshot releases it.
 /// </param>
-internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOptions? options = null) : ISnapshot
+internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOptions? options = null) : ISnapshot
 {
     /// <summary>The estimated size of a key in a request, in addition to its bytes.</summary>
     private const int KeyOverheadBytes = 16;
@@ -26,21 +26,21 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
     /// <summary>Answers repeated gets; null if each of them goes to a store.</summary>
     internal ReadCache? Cache { get; set; }
 
-    internal TxnContext Cluster => cluster;
+    internal TxnContext Context => context;
 
     public ulong Timestamp => Volatile.Read(ref _timestamp);
 
-    public ITikvSerializer Serializer => cluster.Options.Serializer;
+    public ITikvSerializer Serializer => context.Options.Serializer;
 
-    public void Dispose() => cluster.SafePoints.End(Timestamp);
+    public void Dispose() => context.SafePoints.End(Timestamp);
 
     public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
-        cluster.Telemetry.ObserveAsync("txn.get", async () =>
+        context.Telemetry.ObserveAsync("txn.get", async () =>
         {
-            var call = await cluster
+            var call = await context
                 .StartReadAsync(new CallDescription("get of key", key.Memory), cancellationToken)
                 .ConfigureAwait(false);
-            var requestKey = cluster.RequestKey(key);
+            var requestKey = context.RequestKey(key);
             if (Cache is { } cache && cache.TryGet(requestKey, out var kept))
                 return kept;
             await EnsureTimestampAsync(call).ConfigureAwait(false);
@@ -55,7 +55,7 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
         var replicas = ChooseReplicas();
         while (true)
         {
-            var response = await cluster
+            var response = await context
                 .Router.SendAsync<GetResponse>(
                     call,
                     requestKey,
@@ -78,15 +78,15 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
         IReadOnlyList<TikvBytes> keys,
         CancellationToken cancellationToken = default
     ) =>
-        cluster.Telemetry.ObserveAsync<IReadOnlyList<byte[]?>>(
+        context.Telemetry.ObserveAsync<IReadOnlyList<byte[]?>>(
             "txn.batch_get",
             async () =>
             {
-                var call = await cluster
+                var call = await context
                     .StartReadAsync(new CallDescription("batch get of", Count: keys.Count), cancellationToken)
                     .ConfigureAwait(false);
                 var items = keys.Select(
-                        (key, i) => new BatchKey(i, cluster.RequestKey(key), key.Length + KeyOverheadBytes)
+                        (key, i) => new BatchKey(i, context.RequestKey(key), key.Length + KeyOverheadBytes)
                     )
                     .ToList();
                 var values = new byte[]?[keys.Count];
@@ -95,13 +95,13 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
                     items.RemoveAll(item => cache.TryGet(item.RequestKey, out values[item.Index]));
                 await EnsureTimestampAsync(call).ConfigureAwait(false);
                 var replicas = ChooseReplicas();
-                await cluster
-                    .Shares.RunAsync(
+                await context
+                    .Batches.RunAsync(
                         call,
                         items,
-                        async (part, region, share) =>
+                        async (part, region, batch) =>
                         {
-                            var response = await cluster
+                            var response = await context
                                 .Router.TryAsync<BatchGetResponse>(
                                     part,
                                     region,
@@ -109,15 +109,15 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
                                         new BatchGetRequest
                                         {
                                             Context = NewContext(),
-                                            Keys = { share.Select(i => i.RequestKey) },
+                                            Keys = { batch.Select(i => i.RequestKey) },
                                             Version = Timestamp,
                                         },
                                     replicas,
-                                    isDivisible: share.Count > 1
+                                    isDivisible: batch.Count > 1
                                 )
                                 .ConfigureAwait(false);
                             if (response is null)
-                                return share;
+                                return batch;
                             if (
                                 await TryResolveLocksAsync(
                                         part,
@@ -125,8 +125,8 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
                                     )
                                     .ConfigureAwait(false)
                             )
-                                return share;
-                            BatchKey.TakeValues(share, response.Pairs, values);
+                                return batch;
+                            BatchKey.TakeValues(batch, response.Pairs, values);
                             return [];
                         },
                         hasLargeResponses: true
@@ -154,7 +154,7 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
     public async Task<long> CountAsync(KeyRange range, int? limit = null, CancellationToken cancellationToken = default)
     {
         new ScanOptions { Limit = limit }.Check(range.Start.Span, range.End.Span);
-        var counted = await new RangeCount(cluster, this, cancellationToken)
+        var counted = await new RangeCount(context, this, cancellationToken)
             .RunAsync(range, limit, own: [])
             .ConfigureAwait(false);
         return counted.Rows;
@@ -164,12 +164,12 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
     internal async ValueTask<ulong> EnsureTimestampAsync(Call call)
     {
         if (ChecksTimestamp)
-            await cluster.CheckIssuedAsync(Timestamp, call).ConfigureAwait(false);
+            await context.CheckIssuedAsync(Timestamp, call).ConfigureAwait(false);
         if (Timestamp != 0)
             return Timestamp;
-        var now = await cluster.TimestampAsync(call).ConfigureAwait(false);
+        var now = await context.TimestampAsync(call).ConfigureAwait(false);
         if (Interlocked.CompareExchange(ref _timestamp, now, 0) == 0)
-            cluster.SafePoints.Hold(now);
+            context.SafePoints.Hold(now);
         return Timestamp;
     }
 
@@ -184,27 +184,27 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        var first = await cluster.StartReadAsync("starting a scan", cancellationToken).ConfigureAwait(false);
+        var first = await context.StartReadAsync("starting a scan", cancellationToken).ConfigureAwait(false);
         await EnsureTimestampAsync(first).ConfigureAwait(false);
         // Keep the versions until the enumeration ends, however long the caller takes.
-        cluster.SafePoints.Hold(Timestamp);
+        context.SafePoints.Hold(Timestamp);
         try
         {
             var cursor = new ScanCursor(
-                cluster.Keys.ToRequestStart(start.Span),
-                cluster.Keys.ToRequestEnd(end.Span),
+                context.Keys.ToRequestStart(start.Span),
+                context.Keys.ToRequestEnd(end.Span),
                 options.Reverse
             );
             var left = options.Limit ?? long.MaxValue;
-            var size = cluster.NewPageSize();
+            var size = context.NewPageSize();
             while (left > 0 && !cursor.IsDone)
             {
-                var call = cluster.Start(
+                var call = context.Start(
                     new CallDescription("scan from", (options.Reverse ? end : start).Memory),
                     RetrySafety.Read,
                     cancellationToken
                 );
-                var page = cluster.Telemetry.ObserveAsync("txn.scan", () =>
+                var page = context.Telemetry.ObserveAsync("txn.scan", () =>
                     NextPageAsync(call, cursor, size, Math.Min(left, expected), options)
                 );
                 foreach (var pair in await page.ConfigureAwait(false))
@@ -212,14 +212,14 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
                     var value = pair.Value.ToByteArray();
                     if (!options.KeysOnly)
                         Cache?.Add(pair.Key, value);
-                    yield return new Pair(cluster.Keys.ToUserKey(pair.Key).ToArray(), value);
+                    yield return new Pair(context.Keys.ToUserKey(pair.Key).ToArray(), value);
                     left--;
                 }
             }
         }
         finally
         {
-            cluster.SafePoints.Release(Timestamp);
+            context.SafePoints.Release(Timestamp);
         }
     }
 
@@ -234,9 +234,9 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
         var replicas = ChooseReplicas();
         while (true)
         {
-            var region = await cursor.LocateAsync(cluster.Router, call).ConfigureAwait(false);
+            var region = await cursor.LocateAsync(context.Router, call).ConfigureAwait(false);
             var limit = size.Next(left);
-            var page = await cluster
+            var page = await context
                 .Router.TryAsync<ScanResponse>(
                     call,
                     region,
@@ -272,23 +272,23 @@ internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOpti
     /// <returns>True if there were locks: the request must be sent again, with a new context.</returns>
     internal async Task<bool> TryResolveLocksAsync(Call call, IEnumerable<KeyError?> errors)
     {
-        var locks = KeyErrorConverter.LocksIn(errors, call, cluster.Keys);
+        var locks = KeyErrorConverter.LocksIn(errors, call, context.Keys);
         if (locks.Count == 0)
             return false;
-        await cluster.Locks.ResolveForReadAsync(call, locks, Timestamp, _passed).ConfigureAwait(false);
+        await context.Locks.ResolveForReadAsync(call, locks, Timestamp, _passed).ConfigureAwait(false);
         return true;
     }
 
     internal ReplicaSelector? ChooseReplicas() =>
         _options is { ReplicaRead: ReplicaRead.Leader, StaleRead: false }
             ? null
-            : new(_options, cluster.Options.Site, cluster.NextRandom);
+            : new(_options, context.Options.Site, context.NextRandom);
 
     internal Context NewContext()
     {
-        cluster.SafePoints.Read(Timestamp);
-        var context = cluster.Router.NewContext();
-        _passed.AddTo(context);
-        return context;
+        context.SafePoints.Read(Timestamp);
+        var requestContext = context.Router.NewContext();
+        _passed.AddTo(requestContext);
+        return requestContext;
     }
 }

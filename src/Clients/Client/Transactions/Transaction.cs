@@ -16,7 +16,7 @@ namespace TiKvActors.Client.Transactions;
 /// </remarks>
 internal sealed class Transaction : ITransaction
 {
-    private readonly TxnContext _cluster;
+    private readonly TxnContext _context;
     private readonly TransactionLifetime _lifetime;
     private readonly TransactionSnapshot _snapshot;
     private readonly WriteBuffer _writes;
@@ -35,16 +35,16 @@ internal sealed class Transaction : ITransaction
     private bool _requiresCurrentReads;
 
     /// <inheritdoc cref="TransactionSnapshot(TxnContext, ulong)"/>
-    internal Transaction(TxnContext cluster, ulong startTimestamp, TransactionOptions? options)
+    internal Transaction(TxnContext context, ulong startTimestamp, TransactionOptions? options)
     {
-        _cluster = cluster;
+        _context = context;
         _isReadOnly = options?.StartTimestamp is not null;
         _isPessimistic = options is { Pessimistic: true };
-        _isSerializable = cluster.IsSerializable(options);
+        _isSerializable = context.IsSerializable(options);
         _takesTurns = _isPessimistic;
         _lifetime = new TransactionLifetime(this);
-        _snapshot = new TransactionSnapshot(cluster, startTimestamp);
-        _writes = new WriteBuffer(cluster.Options);
+        _snapshot = new TransactionSnapshot(context, startTimestamp);
+        _writes = new WriteBuffer(context.Options);
     }
 
     public ulong StartTimestamp => _snapshot.Start.Timestamp;
@@ -53,9 +53,9 @@ internal sealed class Transaction : ITransaction
 
     public ulong? CommitTimestamp { get; private set; }
 
-    public byte[]? PrimaryKey => _writes.Primary is { } primary ? _cluster.Keys.ToUserKey(primary).ToArray() : null;
+    public byte[]? PrimaryKey => _writes.Primary is { } primary ? _context.Keys.ToUserKey(primary).ToArray() : null;
 
-    public ITikvSerializer Serializer => _cluster.Options.Serializer;
+    public ITikvSerializer Serializer => _context.Options.Serializer;
 
     public bool IsOpen => _lifetime.IsOpen;
 
@@ -75,21 +75,21 @@ internal sealed class Transaction : ITransaction
     internal bool MayReserve { get; private set; } = true;
 
     /// <summary>The turn that the transaction holds in <see cref="TxnContext.Conflicts"/>; null if none.</summary>
-    internal KeyedMutex<ByteString>.Turn? RetryTurn { get; set; }
+    internal KeyedMutex<ByteString>.Ticket? RetryTicket { get; set; }
 
     /// <summary>The guard for which a retry has queued; null once the application has locked it itself.</summary>
-    internal ByteString? UnclaimedGuard { get; set; }
+    internal ByteString? UnclaimedQueueKey { get; set; }
 
     internal bool HasRunningCalls => _lifetime.HasRunningCalls;
 
     internal bool IsPessimistic => _isPessimistic;
 
-    internal TxnContext Cluster => _cluster;
+    internal TxnContext Context => _context;
 
     public async Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default)
     {
         using var running = _lifetime.StartCall();
-        var requestKey = _cluster.RequestKey(key);
+        var requestKey = _context.RequestKey(key);
         using (await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
         {
             if (TryReadOwn(requestKey, out var own))
@@ -115,7 +115,7 @@ internal sealed class Transaction : ITransaction
         {
             for (var i = 0; i < keys.Count; i++)
             {
-                if (!TryReadOwn(_cluster.RequestKey(keys[i]), out values[i]))
+                if (!TryReadOwn(_context.RequestKey(keys[i]), out values[i]))
                     others.Add(i);
             }
 
@@ -157,7 +157,7 @@ internal sealed class Transaction : ITransaction
             .ConfigureAwait(false);
         try
         {
-            var count = new RangeCount(_cluster, _snapshot.Current, cancellationToken);
+            var count = new RangeCount(_context, _snapshot.Current, cancellationToken);
             var counted = await count.RunAsync(range, limit, own).ConfigureAwait(false);
             using (_lifetime.EnterIfOpen())
                 progress.Complete(counted);
@@ -195,7 +195,7 @@ internal sealed class Transaction : ITransaction
         await foreach (var pair in pairs.ConfigureAwait(false))
         {
             _lifetime.ThrowIfEnded();
-            requestKeys.Add(_cluster.Keys.ToRequestKey(pair.Key));
+            requestKeys.Add(_context.Keys.ToRequestKey(pair.Key));
             bytes += requestKeys[^1].Length + pair.Value.Length;
             // The range may be far larger than the memory.
             _writes.CheckLimits(requestKeys.Count, bytes);
@@ -216,7 +216,7 @@ internal sealed class Transaction : ITransaction
         void Insert(WriteBuffer writes, ByteString requestKey, ByteString bytes)
         {
             if (!writes.TryInsert(requestKey, bytes))
-                throw KeyErrorConverter.Exists(requestKey, _cluster.Keys);
+                throw KeyErrorConverter.Exists(requestKey, _context.Keys);
         }
     }
 
@@ -230,7 +230,7 @@ internal sealed class Transaction : ITransaction
         BeginChange();
         var name = ByteString.CopyFrom(counter.Span);
         var key = CounterEncoding.KeyOfShard(counter, ShardOf(name));
-        var requestKey = _cluster.RequestKey(key);
+        var requestKey = _context.RequestKey(key);
         bool needsRead;
         using (_lifetime.EnterIfOpen())
             needsRead = !_isPessimistic && _writes.Find(requestKey) is not { IsKnown: true };
@@ -274,7 +274,7 @@ internal sealed class Transaction : ITransaction
         ArgumentOutOfRangeException.ThrowIfLessThan(wait ?? TimeSpan.Zero, TimeSpan.Zero, nameof(wait));
         using var running = _lifetime.StartCall();
         BeginChange();
-        var requestKeys = keys.Select(_cluster.RequestKey).ToList();
+        var requestKeys = keys.Select(_context.RequestKey).ToList();
         if (wait is not null)
             MayReserve = false;
         if (!_isPessimistic)
@@ -310,7 +310,7 @@ internal sealed class Transaction : ITransaction
             throw new InvalidRequestException(
                 "only a pessimistic transaction can skip locked keys: set TransactionOptions.Pessimistic"
             );
-        if (_cluster.IsTikv)
+        if (_context.IsTikv)
             throw new InvalidRequestException("TiKV cannot skip locked keys: use LockAsync without a wait");
         using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
         // This does not count as a read of the snapshot: it returns only keys that it has locked.
@@ -321,7 +321,7 @@ internal sealed class Transaction : ITransaction
         {
             var page = await LockPageAsync(rest.Value, limit - locked.Count, cancellationToken).ConfigureAwait(false);
             foreach (var pair in page.Pairs)
-                locked.Add(new Pair(_cluster.Keys.ToUserKey(pair.Key).ToArray(), pair.Value.ToByteArray()));
+                locked.Add(new Pair(_context.Keys.ToUserKey(pair.Key).ToArray(), pair.Value.ToByteArray()));
             rest = page.Rest;
         }
 
@@ -345,7 +345,7 @@ internal sealed class Transaction : ITransaction
         CommitBeforeAsync(ulong.MaxValue, cancellationToken);
 
     public Task CommitBeforeAsync(ulong deadline, CancellationToken cancellationToken = default) =>
-        _cluster.Telemetry.ObserveAsync("txn.commit", async () =>
+        _context.Telemetry.ObserveAsync("txn.commit", async () =>
         {
             if (!_lifetime.TryStartCommit())
                 throw Fail(
@@ -408,7 +408,7 @@ internal sealed class Transaction : ITransaction
         {
             MayReserve = false;
             _requiresCurrentReads = true;
-            return !_cluster.IsTikv || ReadSetValidator.Of(_cluster, _snapshot, _snapshot.Reads, _writes) is null;
+            return !_context.IsTikv || ReadSetValidator.Of(_context, _snapshot, _snapshot.Reads, _writes) is null;
         }
     }
 
@@ -440,7 +440,7 @@ internal sealed class Transaction : ITransaction
         using var running = _lifetime.StartCall();
         using (await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
             await BeginReadAsync(scanned: null, cancellationToken).ConfigureAwait(false);
-        var call = _cluster.Start("creating a snapshot", RetrySafety.Read, cancellationToken);
+        var call = _context.Start("creating a snapshot", RetrySafety.Read, cancellationToken);
         await _snapshot.Current.EnsureTimestampAsync(call).ConfigureAwait(false);
         return _snapshot.Current;
     }
@@ -458,7 +458,7 @@ internal sealed class Transaction : ITransaction
         using (_lifetime.EnterIfOpen())
         {
             if (_writes.WriteAll(mutations) is { } existing)
-                throw KeyErrorConverter.Exists(existing, _cluster.Keys);
+                throw KeyErrorConverter.Exists(existing, _context.Keys);
         }
 
         Mutation ToMutation(KeyWrite write) =>
@@ -467,7 +467,7 @@ internal sealed class Transaction : ITransaction
                 : new Mutation
                 {
                     Op = write.Op,
-                    Key = _cluster.Keys.ToRequestKey(write.Key.Span),
+                    Key = _context.Keys.ToRequestKey(write.Key.Span),
                     Value = ByteString.CopyFrom(write.Value.Span),
                 };
     }
@@ -493,23 +493,23 @@ internal sealed class Transaction : ITransaction
     /// <exception cref="WriteConflictException">It does, and is rolled back.</exception>
     internal void YieldToRetries()
     {
-        if (_cluster.Conflicts.IsEmpty)
+        if (_context.Conflicts.IsEmpty)
             return;
         BufferedKey? contested;
         using (_lifetime.Enter())
             contested = IsOpen ? _writes.Keys.FirstOrDefault(IsContested) : null;
         if (contested is null)
             return;
-        var key = _cluster.Keys.ToUserKey(contested.RequestKey).ToArray();
+        var key = _context.Keys.ToUserKey(contested.RequestKey).ToArray();
         var message =
             $"other transactions are already waiting to write key {KeyText.Brief(key)}: run this transaction again";
         throw Fail(new WriteConflictException(message, key, conflictTimestamp: 0));
 
         bool IsContested(BufferedKey own)
         {
-            var guard = GuardOf(own.RequestKey);
+            var queueKey = QueueKeyOf(own.RequestKey);
             // A transaction that has locked the guard has already had to queue for it.
-            return _cluster.Conflicts.IsHeld(guard) && _writes.Find(guard)?.Taken is null;
+            return _context.Conflicts.IsHeld(queueKey) && _writes.Find(queueKey)?.Taken is null;
         }
     }
 
@@ -527,17 +527,17 @@ internal sealed class Transaction : ITransaction
         _snapshot.Free();
         if (Interlocked.Exchange(ref _counterShards, null) is not { } shards)
             return;
-        var lostKey = Conflict is null ? null : _cluster.Keys.ToUserKey(Conflict.Key).ToArray();
+        var lostKey = Conflict is null ? null : _context.Keys.ToUserKey(Conflict.Key).ToArray();
         foreach (var (counter, shard) in shards)
         {
             if (lostKey is not null && lostKey.SequenceEqual(CounterEncoding.KeyOfShard(counter.Memory, shard)))
-                _cluster.CounterShards.NoteCollision(counter);
-            _cluster.CounterShards.Release(counter, shard);
+                _context.CounterShards.NoteCollision(counter);
+            _context.CounterShards.Release(counter, shard);
         }
     }
 
     private ReadRange RequestRangeOf(KeyRange range) =>
-        new(_cluster.Keys.ToRequestStart(range.Start.Span), _cluster.Keys.ToRequestEnd(range.End.Span));
+        new(_context.Keys.ToRequestStart(range.Start.Span), _context.Keys.ToRequestEnd(range.End.Span));
 
     private int ShardOf(ByteString counter)
     {
@@ -545,7 +545,7 @@ internal sealed class Transaction : ITransaction
         {
             _counterShards ??= [];
             if (!_counterShards.ContainsKey(counter))
-                _counterShards.Add(counter, _cluster.CounterShards.Take(counter));
+                _counterShards.Add(counter, _context.CounterShards.Take(counter));
             return _counterShards[counter];
         }
     }
@@ -563,7 +563,7 @@ internal sealed class Transaction : ITransaction
         finally
         {
             if (hasCollided)
-                _cluster.CounterShards.NoteCollision(counter);
+                _context.CounterShards.NoteCollision(counter);
         }
     }
 
@@ -583,15 +583,15 @@ internal sealed class Transaction : ITransaction
         if (reads is not null)
         {
             using (_lifetime.Enter())
-                check = ReadSetValidator.Of(_cluster, _snapshot, reads, _writes);
+                check = ReadSetValidator.Of(_context, _snapshot, reads, _writes);
         }
 
-        var call = _cluster.Start("starting a commit", RetrySafety.Read, cancellationToken);
+        var call = _context.Start("starting a commit", RetrySafety.Read, cancellationToken);
         if (_writes is not { Keys.Count: > 0, Primary: { } primary })
         {
             if (check is not null)
                 await check
-                    .RunAsync(call, await _cluster.TimestampAsync(call).ConfigureAwait(false))
+                    .RunAsync(call, await _context.TimestampAsync(call).ConfigureAwait(false))
                     .ConfigureAwait(false);
             return null;
         }
@@ -602,7 +602,7 @@ internal sealed class Transaction : ITransaction
             await _locks.TakeForCommitAsync(_writes, _snapshot.Current, call).ConfigureAwait(false);
         var minCommitTs = isNew ? startTs + 1 : 0;
         var committer = new TwoPhaseCommitter(
-            _cluster,
+            _context,
             startTs,
             minCommitTs,
             [.. _writes.Keys],
@@ -617,7 +617,7 @@ internal sealed class Transaction : ITransaction
         return await committer.RunAsync(cancellationToken).ConfigureAwait(false);
     }
 
-    private void NoteWaitFor(ByteString requestKey) => RetryTurn?.NoteWaitFor(requestKey);
+    private void NoteWaitFor(ByteString requestKey) => RetryTicket?.NoteWaitFor(requestKey);
 
     private void NoteConflict(Exception failure)
     {
@@ -626,22 +626,22 @@ internal sealed class Transaction : ITransaction
         _layer?.NoteConflict(conflict);
         // A record's index entries change with each commit, so retries must queue for the record.
         var origin = _layer?.OriginOf(conflict.Key) ?? conflict.Key;
-        var key = _cluster.Keys.ToRequestKey(origin.Span);
+        var key = _context.Keys.ToRequestKey(origin.Span);
         using (_lifetime.Enter())
         {
             var claimed = _isPessimistic ? _locks?.Order ?? [] : _writes.Keys.Select(own => own.RequestKey);
-            Conflict ??= new LostConflict(key, GuardOf(key), [.. claimed.Take(RetryPolicy.MaxReservedKeys)]);
+            Conflict ??= new LostConflict(key, QueueKeyOf(key), [.. claimed.Take(RetryPolicy.MaxReservedKeys)]);
         }
     }
 
-    /// <summary>Returns the <see cref="LostConflict.Guard"/> for a conflict over a key.</summary>
-    private ByteString GuardOf(ByteString requestKey)
+    /// <summary>Returns the <see cref="LostConflict.QueueKey"/> for a conflict over a key.</summary>
+    private ByteString QueueKeyOf(ByteString requestKey)
     {
         if (!_isSerializable || _snapshot.Reads.FindScanOf(requestKey) is not { } scan)
             return requestKey;
         // A bound may be empty, or longer than any key.
-        var start = _cluster.Keys.ToUserKey(scan.Start).Span;
-        return RequestLimits.CheckKey(start) is null ? scan.Start : _cluster.Keys.ToRequestKey([0]);
+        var start = _context.Keys.ToUserKey(scan.Start).Span;
+        return RequestLimits.CheckKey(start) is null ? scan.Start : _context.Keys.ToRequestKey([0]);
     }
 
     /// <returns>False if the caller must read the key from the snapshot.</returns>
@@ -725,10 +725,10 @@ internal sealed class Transaction : ITransaction
         try
         {
             await foreach (
-                var pair in WriteBufferOverlay.OverlayAsync(snapshot, own, options, _cluster.Keys).ConfigureAwait(false)
+                var pair in WriteBufferOverlay.OverlayAsync(snapshot, own, options, _context.Keys).ConfigureAwait(false)
             )
             {
-                progress.Reach(_cluster.Keys.ToRequestKey(pair.Key));
+                progress.Reach(_context.Keys.ToRequestKey(pair.Key));
                 yield return pair;
             }
 
@@ -769,7 +769,7 @@ internal sealed class Transaction : ITransaction
         BeginChange();
         if (RequestLimits.CheckEntry(key.Span, value.Length) is { } error)
             throw new InvalidRequestException(error);
-        var requestKey = _cluster.Keys.ToRequestKey(key.Span);
+        var requestKey = _context.Keys.ToRequestKey(key.Span);
         var bytes = ByteString.CopyFrom(value.Span);
         using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
         if (_isPessimistic)
@@ -790,8 +790,8 @@ internal sealed class Transaction : ITransaction
         CancellationToken cancellationToken
     )
     {
-        if (UnclaimedGuard is { } guard && requestKeys.Contains(guard))
-            UnclaimedGuard = null;
+        if (UnclaimedQueueKey is { } queueKey && requestKeys.Contains(queueKey))
+            UnclaimedQueueKey = null;
         List<KeyToLock> wanted;
         using (_lifetime.EnterIfOpen())
             wanted = _writes
@@ -848,7 +848,7 @@ internal sealed class Transaction : ITransaction
             return page with { Pairs = added };
         }
 
-        LockAvailableCall NewSearch() => new(_cluster, StartTimestamp, ReadTimestamp, _writes.Primary, range, limit);
+        LockAvailableCall NewSearch() => new(_context, StartTimestamp, ReadTimestamp, _writes.Primary, range, limit);
 
         void CheckLimits(List<ByteString> requestKeys)
         {
@@ -865,15 +865,15 @@ internal sealed class Transaction : ITransaction
     {
         if (_locks is null)
         {
-            var call = _cluster.Start("starting a transaction", RetrySafety.Read, cancellationToken);
+            var call = _context.Start("starting a transaction", RetrySafety.Read, cancellationToken);
             var startTs = await _snapshot.Start.EnsureTimestampAsync(call).ConfigureAwait(false);
             using (_lifetime.EnterIfOpen())
-                _locks = new PessimisticLocks(_cluster, startTs, loadsValues: _isPessimistic, NoteWaitFor);
+                _locks = new PessimisticLocks(_context, startTs, loadsValues: _isPessimistic, NoteWaitFor);
         }
 
         try
         {
-            return await _cluster.Telemetry.ObserveAsync("txn.lock", () => take(_locks), keys).ConfigureAwait(false);
+            return await _context.Telemetry.ObserveAsync("txn.lock", () => take(_locks), keys).ConfigureAwait(false);
         }
         catch (TxnRetryableException e)
         {
@@ -896,8 +896,8 @@ internal sealed class Transaction : ITransaction
     {
         if (!_takesTurns)
             return null;
-        var timeout = wait + _cluster.Options.CallTimeout;
-        return await _cluster.CallTurns.EnterAsync(this, timeout, cancellationToken).ConfigureAwait(false)
+        var timeout = wait + _context.Options.CallTimeout;
+        return await _context.Calls.EnterAsync(this, timeout, cancellationToken).ConfigureAwait(false)
             ?? throw new DeadlineExceededException(
                 $"the call has waited {timeout.TotalSeconds:0.###} s for earlier calls of its transaction, which "
                     + "lock keys and delete ranges one after the other: lock many keys with a single LockAsync"
@@ -918,7 +918,7 @@ internal sealed class Transaction : ITransaction
         if (!_lifetime.TryAbort(failure) || _locks is null)
             return;
         if (_writes.Primary is { } primary)
-            _cluster.Locks.NoteOwnRollback(StartTimestamp, primary);
+            _context.Locks.NoteOwnRollback(StartTimestamp, primary);
         _locks.ReleaseAll();
     }
 

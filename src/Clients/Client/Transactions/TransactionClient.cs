@@ -3,15 +3,15 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Transactions;
 
-internal sealed class TransactionClient(TxnContext cluster) : ITransactionClient
+internal sealed class TransactionClient(TxnContext context) : ITransactionClient
 {
-    internal TxnContext Cluster => cluster;
+    internal TxnContext Context => context;
 
-    public ITikvSerializer Serializer => cluster.Options.Serializer;
+    public ITikvSerializer Serializer => context.Options.Serializer;
 
     public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
-        cluster.Telemetry.ObserveAsync("txn.get", (cluster, key, cancellationToken), static get =>
-            LatestGet.RunAsync(get.cluster, get.key, get.cancellationToken)
+        context.Telemetry.ObserveAsync("txn.get", (context, key, cancellationToken), static get =>
+            LatestGet.RunAsync(get.context, get.key, get.cancellationToken)
         );
 
     public async Task<IReadOnlyList<byte[]?>> BatchGetAsync(
@@ -45,7 +45,7 @@ internal sealed class TransactionClient(TxnContext cluster) : ITransactionClient
         TransactionOptions? options = null,
         CancellationToken cancellationToken = default
     ) =>
-        cluster.Telemetry.ObserveAsync<ITransaction>("txn.begin", async () =>
+        context.Telemetry.ObserveAsync<ITransaction>("txn.begin", async () =>
             await OpenAsync(options, cancellationToken).ConfigureAwait(false)
         );
 
@@ -53,67 +53,67 @@ internal sealed class TransactionClient(TxnContext cluster) : ITransactionClient
     {
         options ??= new TransactionOptions();
         ArgumentOutOfRangeException.ThrowIfZero(options.StartTimestamp ?? 1, nameof(options.StartTimestamp));
-        var call = await cluster.StartReadAsync("starting a transaction", cancellationToken).ConfigureAwait(false);
-        var startTs = options.StartTimestamp ?? await cluster.TimestampAsync(call).ConfigureAwait(false);
-        await cluster.CheckIssuedAsync(startTs, call).ConfigureAwait(false);
-        return new Transaction(cluster, startTs, options);
+        var call = await context.StartReadAsync("starting a transaction", cancellationToken).ConfigureAwait(false);
+        var startTs = options.StartTimestamp ?? await context.TimestampAsync(call).ConfigureAwait(false);
+        await context.CheckIssuedAsync(startTs, call).ConfigureAwait(false);
+        return new Transaction(context, startTs, options);
     }
 
     public Task<ISnapshot> SnapshotAsync(CancellationToken cancellationToken = default) =>
         SnapshotAsync(new SnapshotOptions(), cancellationToken);
 
     public Task<ISnapshot> SnapshotAsync(SnapshotOptions options, CancellationToken cancellationToken = default) =>
-        cluster.Telemetry.ObserveAsync<ISnapshot>("txn.snapshot", async () =>
+        context.Telemetry.ObserveAsync<ISnapshot>("txn.snapshot", async () =>
         {
-            var call = await cluster.StartReadAsync("creating a snapshot", cancellationToken).ConfigureAwait(false);
-            return new Snapshot(cluster, await cluster.TimestampAsync(call).ConfigureAwait(false), options);
+            var call = await context.StartReadAsync("creating a snapshot", cancellationToken).ConfigureAwait(false);
+            return new Snapshot(context, await context.TimestampAsync(call).ConfigureAwait(false), options);
         });
 
     public Task<ISnapshot> StaleSnapshotAsync(TimeSpan age, CancellationToken cancellationToken = default) =>
-        cluster.Telemetry.ObserveAsync<ISnapshot>("txn.snapshot", async () =>
+        context.Telemetry.ObserveAsync<ISnapshot>("txn.snapshot", async () =>
         {
             ArgumentOutOfRangeException.ThrowIfLessThan(age, TimeSpan.Zero);
-            var call = await cluster.StartReadAsync("creating a snapshot", cancellationToken).ConfigureAwait(false);
-            var past = await cluster.PastTimestampAsync(age, call).ConfigureAwait(false);
-            return new Snapshot(cluster, past, new SnapshotOptions { StaleRead = true });
+            var call = await context.StartReadAsync("creating a snapshot", cancellationToken).ConfigureAwait(false);
+            var past = await context.PastTimestampAsync(age, call).ConfigureAwait(false);
+            return new Snapshot(context, past, new SnapshotOptions { StaleRead = true });
         });
 
     public ISnapshot SnapshotAt(ulong timestamp, SnapshotOptions? options = null)
     {
         ArgumentOutOfRangeException.ThrowIfZero(timestamp);
-        return new Snapshot(cluster, timestamp, options) { ChecksTimestamp = true };
+        return new Snapshot(context, timestamp, options) { ChecksTimestamp = true };
     }
 
     public Task<ulong?> FindOutcomeAsync(
         ulong startTimestamp,
         TikvBytes primaryKey,
         CancellationToken cancellationToken = default
-    ) => cluster.Telemetry.ObserveAsync<ulong?>("txn.find_outcome", async () =>
+    ) => context.Telemetry.ObserveAsync<ulong?>("txn.find_outcome", async () =>
         {
             ArgumentOutOfRangeException.ThrowIfZero(startTimestamp);
-            var call = await cluster
+            var call = await context
                 .StartReadAsync("looking up the outcome of a commit", cancellationToken)
                 .ConfigureAwait(false);
-            var status = await cluster
-                .Locks.DecideAsync(call, cluster.RequestKey(primaryKey), startTimestamp)
+            var status = await context
+                .Locks.DecideAsync(call, context.RequestKey(primaryKey), startTimestamp)
                 .ConfigureAwait(false);
             return status.State == TxnState.Committed ? status.CommitTs : null;
         });
 
     public async Task<TikvBytes> FindRegionStartAsync(TikvBytes key, CancellationToken cancellationToken = default)
     {
-        var call = await cluster
+        var call = await context
             .StartReadAsync(new CallDescription("finding the region of key", key.Memory), cancellationToken)
             .ConfigureAwait(false);
-        var region = await cluster.Router.LocateAsync(call, cluster.RequestKey(key)).ConfigureAwait(false);
-        return cluster.Keys.Contains(region.Start) ? cluster.Keys.ToUserKey(region.Start) : default;
+        var region = await context.Router.LocateAsync(call, context.RequestKey(key)).ConfigureAwait(false);
+        return context.Keys.Contains(region.Start) ? context.Keys.ToUserKey(region.Start) : default;
     }
 
     public Task<T> RunAsync<T>(
         Func<ITransaction, Task<T>> body,
         TransactionOptions? options = null,
         CancellationToken cancellationToken = default
-    ) => cluster.Telemetry.ObserveAsync("txn.run", () => RunUntilCommittedAsync(body, options, cancellationToken));
+    ) => context.Telemetry.ObserveAsync("txn.run", () => RunUntilCommittedAsync(body, options, cancellationToken));
 
     private async Task<T> RunUntilCommittedAsync<T>(
         Func<ITransaction, Task<T>> body,
@@ -122,7 +122,7 @@ internal sealed class TransactionClient(TxnContext cluster) : ITransactionClient
     )
     {
         ArgumentNullException.ThrowIfNull(body);
-        var call = await cluster.StartReadAsync("transaction", cancellationToken).ConfigureAwait(false);
+        var call = await context.StartReadAsync("transaction", cancellationToken).ConfigureAwait(false);
         RetryPolicy? retries = null;
         try
         {
@@ -130,9 +130,9 @@ internal sealed class TransactionClient(TxnContext cluster) : ITransactionClient
             {
                 // Without a start timestamp, most transactions that only write need a single timestamp from PD.
                 using var attempt = options?.StartTimestamp is null
-                    ? new Transaction(cluster, 0, options)
+                    ? new Transaction(context, 0, options)
                     : await OpenAsync(options, cancellationToken).ConfigureAwait(false);
-                var began = cluster.Time.GetTimestamp();
+                var began = context.Time.GetTimestamp();
                 try
                 {
                     using var abort = attempt.AbortOn(cancellationToken);
@@ -147,9 +147,9 @@ internal sealed class TransactionClient(TxnContext cluster) : ITransactionClient
                 catch (TxnRetryableException e) when (!attempt.MayBeCommitted && call.Remaining > TimeSpan.Zero)
                 {
                     attempt.RollBack();
-                    cluster.Telemetry.NoteRetry("transaction", "Conflict", e.Message);
-                    retries ??= new RetryPolicy(cluster, call, options is { Pessimistic: true });
-                    await retries.WaitAsync(attempt, e, cluster.Time.GetElapsedTime(began)).ConfigureAwait(false);
+                    context.Telemetry.NoteRetry("transaction", "Conflict", e.Message);
+                    retries ??= new RetryPolicy(context, call, options is { Pessimistic: true });
+                    await retries.WaitAsync(attempt, e, context.Time.GetElapsedTime(began)).ConfigureAwait(false);
                 }
             }
         }

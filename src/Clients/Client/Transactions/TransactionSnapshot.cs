@@ -27,7 +27,7 @@ internal sealed class TransactionSnapshot
     /// <summary>Enough for about 100,000 single keys.</summary>
     private const long MaxReadSetBytes = 32 << 20;
 
-    private readonly TxnContext _cluster;
+    private readonly TxnContext _context;
 
     /// <summary>The lock with the highest timestamp above the snapshot; null unless the snapshot is outdated.</summary>
     private (ByteString Key, ulong Timestamp)? _newerLock;
@@ -37,12 +37,12 @@ internal sealed class TransactionSnapshot
     private bool _isFixed;
 
     /// <param name="startTimestamp">0: the first call that needs a timestamp gets it.</param>
-    public TransactionSnapshot(TxnContext cluster, ulong startTimestamp)
+    public TransactionSnapshot(TxnContext context, ulong startTimestamp)
     {
-        _cluster = cluster;
+        _context = context;
         Start = Hold(startTimestamp);
         Current = Start;
-        Reads = new ReadSet(Math.Min(MaxReadSetBytes, cluster.Options.MaxTransactionBytes));
+        Reads = new ReadSet(Math.Min(MaxReadSetBytes, context.Options.MaxTransactionBytes));
     }
 
     /// <summary>The first snapshot, whose timestamp identifies the transaction.</summary>
@@ -94,14 +94,14 @@ internal sealed class TransactionSnapshot
     {
         if (_isFixed || _newerLock is not { } newer)
             return;
-        var call = _cluster.Start("creating a snapshot", RetrySafety.Read, cancellation);
-        var now = await _cluster.TimestampAsync(call).ConfigureAwait(false);
+        var call = _context.Start("creating a snapshot", RetrySafety.Read, cancellation);
+        var now = await _context.TimestampAsync(call).ConfigureAwait(false);
         // A store may have chosen a commit timestamp that PD has not reached yet.
         while (now < newer.Timestamp)
         {
             await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
             call.ThrowIfEnded();
-            now = await _cluster.TimestampAsync(call).ConfigureAwait(false);
+            now = await _context.TimestampAsync(call).ConfigureAwait(false);
         }
 
         MoveTo(now);
@@ -132,20 +132,20 @@ internal sealed class TransactionSnapshot
     private Snapshot Hold(ulong timestamp)
     {
         if (timestamp != 0)
-            _cluster.SafePoints.Hold(timestamp);
-        return new Snapshot(_cluster, timestamp);
+            _context.SafePoints.Hold(timestamp);
+        return new Snapshot(_context, timestamp);
     }
 
     private void Release(Snapshot snapshot)
     {
         snapshot.Cache = null;
         snapshot.Dispose();
-        _cluster.SafePoints.Release(snapshot.Timestamp);
+        _context.SafePoints.Release(snapshot.Timestamp);
     }
 
     private WriteConflictException Conflict(ByteString requestKey)
     {
-        var key = _cluster.Keys.ToUserKey(requestKey).ToArray();
+        var key = _context.Keys.ToUserKey(requestKey).ToArray();
         return new WriteConflictException(
             $"the call that locked key {KeyText.Brief(key)} encountered a commit that is newer than this "
                 + "transaction's earlier reads, so further reads would be outdated: run it again, "

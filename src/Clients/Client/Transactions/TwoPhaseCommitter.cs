@@ -36,7 +36,7 @@ internal sealed class TwoPhaseCommitter
     /// </summary>
     private static readonly ulong _maxCommitTsLead = (ulong)TimestampLayout.Compose(2000, 0);
 
-    private readonly TxnContext _cluster;
+    private readonly TxnContext _context;
     private readonly ulong _startTs;
     private readonly ulong _deadline;
     private readonly List<BufferedKey> _keys;
@@ -73,7 +73,7 @@ internal sealed class TwoPhaseCommitter
     /// <param name="deadline">The commit timestamp must be below this one.</param>
     /// <param name="onWait">Called with a key whose pessimistic lock the transaction has to wait for.</param>
     public TwoPhaseCommitter(
-        TxnContext cluster,
+        TxnContext context,
         ulong startTs,
         ulong minCommitTs,
         List<BufferedKey> keys,
@@ -83,7 +83,7 @@ internal sealed class TwoPhaseCommitter
         Action<ByteString> onWait
     )
     {
-        _cluster = cluster;
+        _context = context;
         _startTs = startTs;
         _minCommitTs = minCommitTs;
         _keys = keys;
@@ -122,8 +122,8 @@ internal sealed class TwoPhaseCommitter
     private bool IsPrimary(BatchKey item) => item.RequestKey == _primary;
 
     private bool IsLarge =>
-        _bytes > _cluster.Options.MaxBatchBytes
-        || _items.Count > _cluster.Options.MaxBatchRequests
+        _bytes > _context.Options.MaxBatchBytes
+        || _items.Count > _context.Options.MaxBatchRequests
         || _check?.Keys > ManyReads;
 
     /// <summary>ForUpdateTs matters, too: the version that was locked may be one above PD's last timestamp.</summary>
@@ -138,8 +138,8 @@ internal sealed class TwoPhaseCommitter
     /// <returns>The commit timestamp.</returns>
     public async Task<ulong> RunAsync(CancellationToken cancellation)
     {
-        using var heartBeat = !IsPessimistic && IsLarge ? new HeartBeat(_cluster, _primary, _startTs) : null;
-        var prewrite = _cluster.Start(
+        using var heartBeat = !IsPessimistic && IsLarge ? new HeartBeat(_context, _primary, _startTs) : null;
+        var prewrite = _context.Start(
             new CallDescription("commit of", Count: _keys.Count),
             _fitsAsyncCommit ? RetrySafety.IdempotentWrite : RetrySafety.Read,
             cancellation,
@@ -150,7 +150,7 @@ internal sealed class TwoPhaseCommitter
             // The stores choose the commit timestamp. It must be above every commit that this transaction may have
             // seen.
             if (_fitsAsyncCommit && _minCommitTs == 0)
-                _minCommitTs = await _cluster.TimestampAsync(prewrite).ConfigureAwait(false) + 1;
+                _minCommitTs = await _context.TimestampAsync(prewrite).ConfigureAwait(false) + 1;
             var deadline = await CheckDeadlineAsync(_minCommitTs, cancellation).ConfigureAwait(false);
             if (_fitsAsyncCommit)
                 _maxCommitTs = Math.Min(_minCommitTs + _maxCommitTsLead, deadline - 1);
@@ -158,11 +158,11 @@ internal sealed class TwoPhaseCommitter
             // lock. If there is none, the client finally rolls the transaction back.
             var isPrimaryFirst = heartBeat is not null && _items.Count > 1;
             if (isPrimaryFirst)
-                await _cluster
-                    .Shares.RunAsync(prewrite, _items.FindAll(IsPrimary), PrewriteAsync)
+                await _context
+                    .Batches.RunAsync(prewrite, _items.FindAll(IsPrimary), PrewriteAsync)
                     .ConfigureAwait(false);
-            await _cluster
-                .Shares.RunAsync(
+            await _context
+                .Batches.RunAsync(
                     prewrite,
                     isPrimaryFirst ? _items.FindAll(item => !IsPrimary(item)) : _items,
                     PrewriteAsync
@@ -184,37 +184,37 @@ internal sealed class TwoPhaseCommitter
     /// <summary>
     /// The timeout of a step: the call timeout, plus the same time again for every 10,000 keys and for every 8 MiB.
     /// </summary>
-    private TimeSpan Timeout => _cluster.Options.CallTimeout * (1 + _items.Count / 10_000 + _bytes / (8 << 20));
+    private TimeSpan Timeout => _context.Options.CallTimeout * (1 + _items.Count / 10_000 + _bytes / (8 << 20));
 
     private async Task<IReadOnlyList<BatchKey>> PrewriteAsync(
         Call call,
         CachedRegion region,
-        IReadOnlyList<BatchKey> share
+        IReadOnlyList<BatchKey> batch
     )
     {
-        var isWhole = _fitsAsyncCommit && share.Count == _items.Count;
+        var isWhole = _fitsAsyncCommit && batch.Count == _items.Count;
         if (_triedOnePhase && !isWhole && call.MayHaveHappened)
             throw call.Refused("the region of its keys was split in the meantime");
         _triedOnePhase |= isWhole;
-        var response = await _cluster
-            .Router.TryAsync<PrewriteResponse>(call, region, () => Prewrite(share, isWhole))
+        var response = await _context
+            .Router.TryAsync<PrewriteResponse>(call, region, () => Prewrite(batch, isWhole))
             .ConfigureAwait(false);
         if (response is null)
-            return share;
+            return batch;
         if (response.Errors.Count == 0)
         {
             RecordPrewrite(response, isWhole);
             return [];
         }
 
-        var met = KeyErrorConverter.LocksIn(response.Errors, call, _cluster.Keys);
-        if (await _cluster.Locks.ClearAsync(call, met).ConfigureAwait(false) is { } inTheWay)
+        var met = KeyErrorConverter.LocksIn(response.Errors, call, _context.Keys);
+        if (await _context.Locks.ClearAsync(call, met).ConfigureAwait(false) is { } inTheWay)
         {
-            CheckMayWait(inTheWay, mayHoldLocks: share.Count < _items.Count);
+            CheckMayWait(inTheWay, mayHoldLocks: batch.Count < _items.Count);
             await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
         }
 
-        return share;
+        return batch;
     }
 
     /// <summary>
@@ -232,24 +232,24 @@ internal sealed class TwoPhaseCommitter
             if (!mayHoldLocks && met.LockVersion == _firstOwner)
                 return;
             _yieldedTo = met;
-            throw KeyErrorConverter.ConflictWithLock(met, _cluster.Keys);
+            throw KeyErrorConverter.ConflictWithLock(met, _context.Keys);
         }
 
         // Even without locks a wait would be useless, because the commit of a younger transaction is a conflict.
         if (met.LockVersion > _startTs)
-            throw KeyErrorConverter.ConflictWithLock(met, _cluster.Keys);
+            throw KeyErrorConverter.ConflictWithLock(met, _context.Keys);
     }
 
-    private PrewriteRequest Prewrite(IReadOnlyList<BatchKey> share, bool isWhole)
+    private PrewriteRequest Prewrite(IReadOnlyList<BatchKey> batch, bool isWhole)
     {
         var request = new PrewriteRequest
         {
             AssertionLevel = AssertionLevel.Fast,
             PrimaryLock = _primary,
             StartVersion = _startTs,
-            LockTtl = _cluster.LockTtl(
+            LockTtl = _context.LockTtl(
                 _startTs,
-                !IsPessimistic && !IsLarge ? _cluster.Options.ShortLockTtl : _cluster.Options.LockTtl
+                !IsPessimistic && !IsLarge ? _context.Options.ShortLockTtl : _context.Options.LockTtl
             ),
             TxnSize = (ulong)_keys.Count,
             MinCommitTs = RefusesPushes ? 0 : LowestCommitTs,
@@ -258,9 +258,9 @@ internal sealed class TwoPhaseCommitter
             UseAsyncCommit = _fitsAsyncCommit && !isWhole,
             ForUpdateTs = _forUpdateTs,
         };
-        for (var i = 0; i < share.Count; i++)
+        for (var i = 0; i < batch.Count; i++)
         {
-            var own = _keys[share[i].Index];
+            var own = _keys[batch[i].Index];
             request.Mutations.Add(own.ToMutation());
             if (request.UseAsyncCommit && own.RequestKey == _primary)
                 request.Secondaries.Add(Secondaries);
@@ -293,11 +293,11 @@ internal sealed class TwoPhaseCommitter
 
     private async Task<ulong> CommitPrimaryAsync(CancellationToken cancellation)
     {
-        var call = _cluster.Start(
+        var call = _context.Start(
             new CallDescription("commit of", Count: _keys.Count),
             RetrySafety.IdempotentWrite,
             cancellation,
-            _cluster.Options.CallTimeout * (1 + (_check?.Keys ?? 0) / 1_000_000)
+            _context.Options.CallTimeout * (1 + (_check?.Keys ?? 0) / 1_000_000)
         );
         try
         {
@@ -313,7 +313,7 @@ internal sealed class TwoPhaseCommitter
                 // CommitTsExpired means that a later read has already bypassed the lock. Retry with a later commit
                 // timestamp.
                 if (response.Error.CommitTsExpired is null)
-                    throw KeyErrorConverter.ToException(response.Error, call, _cluster.Keys);
+                    throw KeyErrorConverter.ToException(response.Error, call, _context.Keys);
             }
         }
         catch (Exception e)
@@ -326,7 +326,7 @@ internal sealed class TwoPhaseCommitter
     {
         while (true)
         {
-            var issued = await _cluster.TimestampAsync(call).ConfigureAwait(false);
+            var issued = await _context.TimestampAsync(call).ConfigureAwait(false);
             // A store may have chosen a later timestamp before another store fell back to two phases. Its locks cannot
             // be committed at an earlier one.
             if (_check is null)
@@ -346,9 +346,9 @@ internal sealed class TwoPhaseCommitter
     {
         while (true)
         {
-            var region = await _cluster.Router.LocateAsync(call, _primary).ConfigureAwait(false);
+            var region = await _context.Router.LocateAsync(call, _primary).ConfigureAwait(false);
             List<ByteString> keys = _hasFewKeys && !IsLarge ? [.. AllKeys.Where(region.Contains)] : [_primary];
-            var response = await _cluster
+            var response = await _context
                 .Router.TryAsync<CommitResponse>(call, region, () => new CommitRequest
                     {
                         Keys = { keys },
@@ -381,13 +381,13 @@ internal sealed class TwoPhaseCommitter
     /// <summary>Called once the transaction is committed. Commits the remaining locks in the background.</summary>
     private ulong CommitLocksInBackground(ulong commitTs, IEnumerable<ByteString> locked)
     {
-        _cluster.Locks.NoteOwnCommit(_startTs, _primary, commitTs);
+        _context.Locks.NoteOwnCommit(_startTs, _primary, commitTs);
         var keys = BatchKey.Of(locked);
         if (keys.Count > 0)
-            _cluster.Background.Run(() =>
-                _cluster.SendAllAsync(StartBackgroundCall("commit of secondary locks"), keys, share => new CommitRequest
+            _context.Background.Run(() =>
+                _context.SendAllAsync(StartBackgroundCall("commit of secondary locks"), keys, batch => new CommitRequest
                 {
-                    Keys = { share },
+                    Keys = { batch },
                     PrimaryKey = _primary,
                     CommitRole = CommitRole.Secondary,
                     StartVersion = _startTs,
@@ -414,7 +414,7 @@ internal sealed class TwoPhaseCommitter
                 RollBack();
             // An immediate retry would only meet the same lock again.
             if (failure is WriteConflictException && _yieldedTo is { } held)
-                await _cluster.Locks.WaitForReleaseAsync(step.ForAuxiliaryRequests(), held).ConfigureAwait(false);
+                await _context.Locks.WaitForReleaseAsync(step.ForAuxiliaryRequests(), held).ConfigureAwait(false);
             ExceptionDispatchInfo.Throw(failure);
         }
 
@@ -436,19 +436,19 @@ internal sealed class TwoPhaseCommitter
     /// </summary>
     private async Task<TxnStatus> DecideAsync(Exception failure)
     {
-        var call = _cluster.Start(
+        var call = _context.Start(
             "looking up the outcome of a commit",
             RetrySafety.Read,
             CancellationToken.None,
-            _cluster.Options.AttemptTimeout
+            _context.Options.AttemptTimeout
         );
         try
         {
-            return await _cluster.Locks.DecideAsync(call, _primary, _startTs).ConfigureAwait(false);
+            return await _context.Locks.DecideAsync(call, _primary, _startTs).ConfigureAwait(false);
         }
         catch (Exception e) when (e is TikvException or ObjectDisposedException)
         {
-            var primary = _cluster.Keys.ToUserKey(_primary).ToArray();
+            var primary = _context.Keys.ToUserKey(_primary).ToArray();
             throw new CommitUndeterminedException(
                 $"transaction {_startTs} with the primary key {KeyText.Brief(primary)} may have committed: "
                     + $"find out its outcome before you run it again. Its commit was not answered, and {e.Message}",
@@ -462,16 +462,16 @@ internal sealed class TwoPhaseCommitter
     private void RollBack()
     {
         if (IsPessimistic)
-            _cluster.Locks.NoteOwnRollback(_startTs, _primary);
-        _cluster.Background.Run(() =>
-            _cluster.SendAllAsync(
+            _context.Locks.NoteOwnRollback(_startTs, _primary);
+        _context.Background.Run(() =>
+            _context.SendAllAsync(
                 StartBackgroundCall("rollback"),
                 BatchKey.Of(AllKeys),
-                share => new BatchRollbackRequest { StartVersion = _startTs, Keys = { share } }
+                batch => new BatchRollbackRequest { StartVersion = _startTs, Keys = { batch } }
             )
         );
     }
 
     private Call StartBackgroundCall(string what) =>
-        _cluster.Start(what, RetrySafety.Read, CancellationToken.None, Timeout);
+        _context.Start(what, RetrySafety.Read, CancellationToken.None, Timeout);
 }

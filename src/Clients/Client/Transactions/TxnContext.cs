@@ -20,8 +20,8 @@ internal sealed class TxnContext
     {
         _connection = connection;
         Conflicts = new KeyedMutex<ByteString>(connection.Callers, connection.Environment.Time);
-        StalledGuards = new StalledGuards(connection.Environment.Time);
-        CallTurns = new KeyedMutex<object>(connection.Callers, connection.Environment.Time);
+        StalledQueues = new StalledQueues(connection.Environment.Time);
+        Calls = new KeyedMutex<object>(connection.Callers, connection.Environment.Time);
         CounterShards = new CounterShards(Options.MinCounterShards, NextRandom);
         Locks = new LockResolver(this);
         SafePoints = new ServiceSafePointUpdater(connection.Pd, connection.Timestamps, connection.Environment, Closing);
@@ -33,21 +33,21 @@ internal sealed class TxnContext
 
     public RegionRouter Router => _connection.TxnRouter;
 
-    public RegionBatcher Shares => field ??= new RegionBatcher(Router, _connection.Environment);
+    public RegionBatcher Batches => field ??= new RegionBatcher(Router, _connection.Environment);
 
     public LockResolver Locks { get; }
 
     public ServiceSafePointUpdater SafePoints { get; }
 
-    /// <summary>Queues the retries of transactions by their <see cref="LostConflict.Guard"/>.</summary>
+    /// <summary>Queues the retries of transactions by their <see cref="LostConflict.QueueKey"/>.</summary>
     public KeyedMutex<ByteString> Conflicts { get; }
 
     public CounterShards CounterShards { get; }
 
-    public StalledGuards StalledGuards { get; }
+    public StalledQueues StalledQueues { get; }
 
     /// <summary>Queues the concurrent calls of a transaction, or of its layer, that must run one at a time.</summary>
-    public KeyedMutex<object> CallTurns { get; }
+    public KeyedMutex<object> Calls { get; }
 
     public BackgroundWork Background { get; } = new();
 
@@ -160,21 +160,21 @@ internal sealed class TxnContext
         IReadOnlyList<BatchKey> items,
         Func<IEnumerable<ByteString>, IRegionRequest> build,
         Action<IRegionResponse, int>? take = null
-    ) => Shares.RunAsync(call, items, async (part, region, share) =>
+    ) => Batches.RunAsync(call, items, async (part, region, batch) =>
         {
             var response = await Router
-                .TryAsync<IRegionResponse>(part, region, () => build(share.Select(i => i.RequestKey)))
+                .TryAsync<IRegionResponse>(part, region, () => build(batch.Select(i => i.RequestKey)))
                 .ConfigureAwait(false);
             switch (response)
             {
                 case null:
-                    return share;
+                    return batch;
                 case IKeyErrorResponse { Error: { } error }:
                     throw KeyErrorConverter.ToException(error, part, Keys);
                 case IKeyErrorsResponse { Errors: [var error, ..] }:
                     throw KeyErrorConverter.ToException(error, part, Keys);
                 default:
-                    take?.Invoke(response, share.Count);
+                    take?.Invoke(response, batch.Count);
                     return [];
             }
         });

@@ -9,36 +9,36 @@ namespace TiKvActors.Client.Transport;
 internal sealed class ContinuationQueue : IContinuationQueue
 {
     /// <summary>A caller that runs longer is busy with other work, so senders don't wait for it.</summary>
-    private static readonly TimeSpan _maxTurn = TimeSpan.FromMicroseconds(200);
+    private static readonly TimeSpan _maxCallerTime = TimeSpan.FromMicroseconds(200);
 
-    private long _begunTurns;
-    private long _endedTurns;
+    private long _begunCallers;
+    private long _endedCallers;
     private long _lastBegin;
 
     public void AddCaller(Action resume) =>
         ThreadPool.UnsafeQueueUserWorkItem(
-            static turn => turn.Queue.RunTurn(turn.Resume),
+            static caller => caller.Queue.RunCaller(caller.Resume),
             (Queue: this, Resume: resume),
             preferLocal: false
         );
 
     public void AddSender(Action send) => ThreadPool.UnsafeQueueUserWorkItem(RunSender, send, preferLocal: false);
 
-    private void RunTurn(Action resume)
+    private void RunCaller(Action resume)
     {
         Volatile.Write(ref _lastBegin, Stopwatch.GetTimestamp());
-        Interlocked.Increment(ref _begunTurns);
+        Interlocked.Increment(ref _begunCallers);
         resume();
-        Interlocked.Increment(ref _endedTurns);
+        Interlocked.Increment(ref _endedCallers);
     }
 
     private void RunSender(Action send)
     {
         // The last callers may still run on other threads. Without this wait, their requests would need their own batch
         // and log entry.
-        var begun = Volatile.Read(ref _begunTurns);
+        var begun = Volatile.Read(ref _begunCallers);
         var lastBegin = Volatile.Read(ref _lastBegin);
-        while (Volatile.Read(ref _endedTurns) < begun && Stopwatch.GetElapsedTime(lastBegin) < _maxTurn)
+        while (Volatile.Read(ref _endedCallers) < begun && Stopwatch.GetElapsedTime(lastBegin) < _maxCallerTime)
             Thread.Yield();
         send();
     }

@@ -10,14 +10,14 @@ namespace TiKvActors.Client.Transport;
 /// </summary>
 internal sealed class TimestampStream(GrpcConnection connection)
 {
-    private readonly SemaphoreSlim _turn = new(1);
+    private readonly SemaphoreSlim _gate = new(1);
     private AsyncDuplexStreamingCall<TsoRequest, TsoResponse>? _call;
 
     /// <exception cref="NodeUnreachableException">The connection failed or broke, or PD refuses.</exception>
     /// <exception cref="OperationCanceledException">The attempt ended first.</exception>
     public async Task<TsoResponse> AskAsync(TsoRequest request, AttemptCancellation attempt)
     {
-        await _turn.WaitAsync(attempt.Token).ConfigureAwait(false);
+        await _gate.WaitAsync(attempt.Token).ConfigureAwait(false);
         var answered = false;
         try
         {
@@ -42,7 +42,7 @@ internal sealed class TimestampStream(GrpcConnection connection)
                 _call = null;
             }
 
-            _turn.Release();
+            _gate.Release();
         }
     }
 }

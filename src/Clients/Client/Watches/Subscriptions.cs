@@ -13,7 +13,7 @@ namespace TiKvActors.Client.Watches;
 /// Keeps the spans of a <see cref="WatchState"/> subscribed, for one of its passes. Other threads only queue steps,
 /// which run when the watcher asks for more. So a slow watcher acknowledges nothing, and the stores stop sending to it.
 /// </summary>
-internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter router, WatchState state) : IDisposable
+internal sealed class Subscriptions(ClusterConnection connection, RegionRouter router, WatchState state) : IDisposable
 {
     /// <summary>Must be well below the window that a store grants.</summary>
     private const int AcknowledgedBytes = 128 << 10;
@@ -21,7 +21,7 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
     private const int StepsAtATime = 64;
 
     private readonly Channel<Action> _steps = Channel.CreateUnbounded<Action>(new() { SingleReader = true });
-    private readonly ulong _windowId = cluster.Feeds.NewWindowId();
+    private readonly ulong _windowId = connection.Feeds.NewWindowId();
     private readonly HashSet<Subscription> _open = [];
     private readonly Dictionary<FeedConnection, int> _unacknowledgedBytes = [];
     private readonly CancellationTokenSource _end = new();
@@ -51,8 +51,8 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
         _end.Cancel();
         foreach (var subscription in _open)
             subscription.Connection.Forget(subscription.Request.RequestId);
-        foreach (var connection in _unacknowledgedBytes.Keys)
-            connection.Send(new WindowUpdate { WindowId = _windowId, Closes = true });
+        foreach (var feed in _unacknowledgedBytes.Keys)
+            feed.Send(new WindowUpdate { WindowId = _windowId, Closes = true });
     }
 
     private void Post(Action step) => _steps.Writer.TryWrite(step);
@@ -61,11 +61,11 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
     {
         try
         {
-            var environment = cluster.Environment;
+            var environment = connection.Environment;
             var pause =
                 failures < 2 ? 0 : Math.Min(1000, 5 << Math.Min(failures, 10)) * (0.5 + (environment.NextRandom() / 2));
             await Task.Delay(TimeSpan.FromMilliseconds(pause), environment.Time, _end.Token).ConfigureAwait(false);
-            await cluster.Feeds.Searches.WaitAsync(_end.Token).ConfigureAwait(false);
+            await connection.Feeds.Searches.WaitAsync(_end.Token).ConfigureAwait(false);
             try
             {
                 var (region, address, readIndex) = await AskLeaderAsync(span).ConfigureAwait(false);
@@ -73,7 +73,7 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
             }
             finally
             {
-                cluster.Feeds.Searches.Release();
+                connection.Feeds.Searches.Release();
             }
         }
         catch (TikvException e) when (e.IsTransient)
@@ -91,8 +91,8 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
     /// </summary>
     private async Task<(CachedRegion Region, string Address, ulong ReadIndex)> AskLeaderAsync(WatchSpan span)
     {
-        var timeout = 2 * cluster.Environment.Options.AttemptTimeout;
-        var call = cluster.Environment.StartRead("subscribing", timeout, _end.Token);
+        var timeout = 2 * connection.Environment.Options.AttemptTimeout;
+        var call = connection.Environment.StartRead("subscribing", timeout, _end.Token);
         while (true)
         {
             var region = await router.LocateAsync(call, span.Start).ConfigureAwait(false);
@@ -114,7 +114,7 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
         var subscription = new Subscription(
             this,
             span,
-            cluster.Feeds.To(address),
+            connection.Feeds.To(address),
             state.Subscribe(span, region.Region, readIndex)
         );
         subscription.Request.Options.WindowId = _windowId;
@@ -148,13 +148,13 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
     private sealed class Subscription(
         Subscriptions owner,
         WatchSpan span,
-        FeedConnection connection,
+        FeedConnection feed,
         ChangeDataRequest request
     ) : IFeedSubscriber
     {
         public WatchSpan Span => span;
 
-        public FeedConnection Connection => connection;
+        public FeedConnection Connection => feed;
 
         public ChangeDataRequest Request => request;
 

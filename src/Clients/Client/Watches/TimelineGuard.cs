@@ -10,7 +10,7 @@ namespace TiKvActors.Client.Watches;
 /// </summary>
 /// <param name="watch">Starts another watch of the same keys.</param>
 internal sealed class TimelineGuard(
-    ClusterConnection cluster,
+    ClusterConnection connection,
     WatchCursor from,
     Func<WatchOptions, IAsyncEnumerable<WatchUpdate>> watch
 )
@@ -49,7 +49,7 @@ internal sealed class TimelineGuard(
             catch (TikvException e) when (e.IsTransient)
             {
                 // The watch reports that it waits.
-                await Task.Delay(_retryPause, cluster.Environment.Time, cancellation).ConfigureAwait(false);
+                await Task.Delay(_retryPause, connection.Environment.Time, cancellation).ConfigureAwait(false);
             }
         }
 
@@ -75,10 +75,10 @@ internal sealed class TimelineGuard(
 
     private async Task<GetTimelineResponse> CheckAsync(ulong timestamp, CancellationToken cancellation)
     {
-        var call = cluster.Start("reading the timeline", RetrySafety.Read, cancellation);
+        var call = connection.Start("reading the timeline", RetrySafety.Read, cancellation);
         var asking = _known is null
-            ? cluster.Timeline.GetAsync(call)
-            : cluster.Timeline.GetCoveringAsync(timestamp, call);
+            ? connection.Timeline.GetAsync(call)
+            : connection.Timeline.GetCoveringAsync(timestamp, call);
         var response = await asking.ConfigureAwait(false);
         if (response.Timeline.CheckInHistory(_era, _reached) is { } reason)
             throw HistoryLostException.After(_reached, reason);

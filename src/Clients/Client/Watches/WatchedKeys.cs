@@ -22,10 +22,10 @@ internal sealed record WatchedKeys(
         );
 
     /// <exception cref="InvalidRequestException">The client can have no keys in the range.</exception>
-    public static WatchedKeys OfTransactions(ClusterConnection cluster, KeyRange range)
+    public static WatchedKeys OfTransactions(ClusterConnection connection, KeyRange range)
     {
-        var keys = Of(cluster.TxnKeys, range);
-        if (!cluster.IsOutsideOfKeyspaces)
+        var keys = Of(connection.TxnKeys, range);
+        if (!connection.IsOutsideOfKeyspaces)
             return keys;
         var parts = KeyspaceKeys.PartsOutside(keys.Ranges[0].Start, keys.Ranges[0].End);
         if (parts.Count == 0)

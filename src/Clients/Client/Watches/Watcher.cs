@@ -8,7 +8,7 @@ namespace TiKvActors.Client.Watches;
 /// <summary>Runs a watch: its subscriptions, the scan of its current values, and the calls to PD.</summary>
 /// <param name="getKeys">Is called once the client has connected.</param>
 internal sealed class Watcher(
-    ClusterConnection cluster,
+    ClusterConnection connection,
     ITransactionClient transactions,
     Func<WatchedKeys> getKeys,
     WatchOptions options
@@ -23,12 +23,12 @@ internal sealed class Watcher(
         [EnumeratorCancellation] CancellationToken cancellation = default
     )
     {
-        await cluster.OpenAsync(cancellation).ConfigureAwait(false);
-        if (cluster.Pd.IsTikv)
+        await connection.OpenAsync(cancellation).ConfigureAwait(false);
+        if (connection.Pd.IsTikv)
             throw new InvalidRequestException("watches need a cluster of TiKvActors, but this is one of TiKV");
-        var state = new WatchState(getKeys(), options, cluster.Pd.ClusterId);
-        var guard = new TimelineGuard(cluster, options.From ?? default, other =>
-            new Watcher(cluster, transactions, getKeys, other).RunAsync(cancellation)
+        var state = new WatchState(getKeys(), options, connection.Pd.ClusterId);
+        var guard = new TimelineGuard(connection, options.From ?? default, other =>
+            new Watcher(connection, transactions, getKeys, other).RunAsync(cancellation)
         );
         var accepted = 0L;
         var cursor = options.From;
@@ -64,7 +64,7 @@ internal sealed class Watcher(
 
     private async Task<bool> EndsSoonAsync(Task task)
     {
-        await task.WaitAsync(_checkInterval, cluster.Environment.Time)
+        await task.WaitAsync(_checkInterval, connection.Environment.Time)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return task.IsCompleted;
     }
@@ -89,11 +89,11 @@ internal sealed class Watcher(
         {
             var isCheckDue = false;
             using var subscriptions = new Subscriptions(
-                cluster,
-                options.Raw ? cluster.Router : cluster.TxnRouter,
+                connection,
+                options.Raw ? connection.Router : connection.TxnRouter,
                 state
             );
-            using var timer = cluster.Environment.Time.CreateTimer(
+            using var timer = connection.Environment.Time.CreateTimer(
                 _ => RequestCheck(),
                 null,
                 _checkInterval,
@@ -104,7 +104,7 @@ internal sealed class Watcher(
                 await subscriptions.ReceiveAsync(cancellation).ConfigureAwait(false);
                 if (state.NeedsTimestamp)
                 {
-                    var now = await cluster.GetTimestampsAsync(1, cancellation).ConfigureAwait(false);
+                    var now = await connection.GetTimestampsAsync(1, cancellation).ConfigureAwait(false);
                     // The current values have no timestamps of their own.
                     if (options.CurrentValues)
                         await guard.AdmitAsync(now, cancellation).ConfigureAwait(false);
@@ -137,14 +137,14 @@ internal sealed class Watcher(
 
     private async Task CheckAsync(WatchCursor from, CancellationToken cancellation)
     {
-        if (from.ClusterId != 0 && from.ClusterId != cluster.Pd.ClusterId)
+        if (from.ClusterId != 0 && from.ClusterId != connection.Pd.ClusterId)
             throw HistoryLostException.After(
                 from.Timestamp,
-                $"the cursor is from cluster {from.ClusterId}, but this is {cluster.Pd.ClusterId}"
+                $"the cursor is from cluster {from.ClusterId}, but this is {connection.Pd.ClusterId}"
             );
-        var now = await cluster.GetTimestampsAsync(1, cancellation).ConfigureAwait(false);
-        var call = cluster.Start("reading the timeline", RetrySafety.Read, cancellation);
-        var timeline = (await cluster.Timeline.GetAsync(call).ConfigureAwait(false)).Timeline;
+        var now = await connection.GetTimestampsAsync(1, cancellation).ConfigureAwait(false);
+        var call = connection.Start("reading the timeline", RetrySafety.Read, cancellation);
+        var timeline = (await connection.Timeline.GetAsync(call).ConfigureAwait(false)).Timeline;
         if (timeline.CheckInHistory(from.Era, from.Timestamp) is { } reason)
             throw HistoryLostException.After(from.Timestamp, reason);
         // A caller's "now" may be slightly ahead of PD's clock, but nothing can be read there.

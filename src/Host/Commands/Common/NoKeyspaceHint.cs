@@ -20,7 +20,7 @@ internal static class NoKeyspaceHint
         CancellationToken cancellation
     )
     {
-        keyspace ??= client.Cluster.Environment.Options.Keyspace;
+        keyspace ??= client.Connection.Environment.Options.Keyspace;
         return PrintIfAsync(
             client,
             range,
@@ -45,7 +45,7 @@ internal static class NoKeyspaceHint
             output,
             KeysWithoutKeyspace.LeftOut,
             (keys, now, token) =>
-                keys.AreLeftOutAsync(client.Cluster.Environment.Options.Keyspace, [now, earlier], token),
+                keys.AreLeftOutAsync(client.Connection.Environment.Options.Keyspace, [now, earlier], token),
             cancellation
         );
 

@@ -50,7 +50,7 @@ internal static class FlashbackCommand
                 await NoKeyspaceHint.WarnIfLeftOutAsync(client, range, timestamp, output, cancellation);
             else if (client.Admin.ApiVersion == APIVersion.V2)
                 output.Message(
-                    client.Cluster.IsOutsideOfKeyspaces
+                    client.Connection.IsOutsideOfKeyspaces
                         ? "--all has left out the keys of all keyspaces, and raw keys"
                         : "--all has left out other keyspaces, raw keys, "
                             + $"and the keys of clients without a keyspace (--keyspace {KeyspaceKeys.NoKeyspace})"
