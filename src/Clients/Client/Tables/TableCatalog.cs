@@ -30,13 +30,7 @@ internal sealed class TableCatalog(TxnContext context)
 
     public static TableCatalog Of(IKeyReader reader)
     {
-        var context = reader switch
-        {
-            Transaction transaction => transaction.Context,
-            Snapshot snapshot => snapshot.Context,
-            TransactionClient client => client.Context,
-            _ => throw Unsupported(reader),
-        };
+        var context = (reader as IClientReader)?.Context ?? throw Unsupported(reader);
         return _catalogs.GetValue(context, static own => new(own));
     }
 
@@ -81,7 +75,7 @@ internal sealed class TableCatalog(TxnContext context)
     }
 
     /// <summary>Checks a reader's declaration. Any cached definition will do, because this never changes.</summary>
-    public async ValueTask CheckPartitionAsync(TableSchema table, Snapshot? snapshot, CancellationToken cancellation)
+    public async ValueTask CheckPartitionAsync(TableSchema table, ISnapshot? snapshot, CancellationToken cancellation)
     {
         if (_leases.GetValueOrDefault(table.Name)?.Definition.IsPartitioned == table.Keys.IsPartitioned)
             return;
@@ -97,7 +91,7 @@ internal sealed class TableCatalog(TxnContext context)
     /// <exception cref="IndexNotReadyException">It is not.</exception>
     public async ValueTask<DefinitionLease?> CheckReadyAsync(
         IndexSchema index,
-        Snapshot snapshot,
+        ISnapshot snapshot,
         CancellationToken cancellation
     )
     {

@@ -85,8 +85,8 @@ internal sealed class TableReader(IKeyReader source) : IKeyReader, IDisposable
     private async ValueTask PrepareAsync(TableSchema table, IndexSchema? index, CancellationToken cancellation)
     {
         var catalog = TableCatalog.Of(_source);
-        using var running = (_source as Transaction)?.StartCall();
-        if (_source is Transaction)
+        using var running = (_source as ILayeredTransaction)?.StartCall();
+        if (_source is ILayeredTransaction)
         {
             _transaction = TableTransaction.Of(_source);
             _turn = await _transaction.TakeTurnAsync(cancellation).ConfigureAwait(false);
@@ -94,7 +94,7 @@ internal sealed class TableReader(IKeyReader source) : IKeyReader, IDisposable
 
         if (index is null)
         {
-            await catalog.CheckPartitionAsync(table, _source as Snapshot, cancellation).ConfigureAwait(false);
+            await catalog.CheckPartitionAsync(table, _source as ISnapshot, cancellation).ConfigureAwait(false);
         }
         else if (_transaction is not null)
         {
@@ -106,7 +106,7 @@ internal sealed class TableReader(IKeyReader source) : IKeyReader, IDisposable
             if (_source is TransactionClient client)
                 _ownSnapshot = await client.SnapshotAsync(cancellation).ConfigureAwait(false);
             _source = _ownSnapshot ?? _source;
-            await catalog.CheckReadyAsync(index, (Snapshot)_source, cancellation).ConfigureAwait(false);
+            await catalog.CheckReadyAsync(index, (ISnapshot)_source, cancellation).ConfigureAwait(false);
         }
     }
 

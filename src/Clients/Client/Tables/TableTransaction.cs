@@ -7,7 +7,7 @@ namespace TiKvActors.Client.Tables;
 /// What tables keep in one transaction: the definitions on which it relies, and the parents that it deletes. Its writes
 /// run one at a time, in the order of their calls. Thread-safe.
 /// </summary>
-internal sealed class TableTransaction(Transaction transaction) : ITransactionLayer
+internal sealed class TableTransaction(ILayeredTransaction transaction) : ITransactionLayer
 {
     private readonly Lock _gate = new();
     private readonly Dictionary<string, DefinitionLease> _leases = [];
@@ -20,12 +20,12 @@ internal sealed class TableTransaction(Transaction transaction) : ITransactionLa
 
     public TableCatalog Catalog { get; } = TableCatalog.Of(transaction);
 
-    public Transaction Transaction => transaction;
+    public ILayeredTransaction Transaction => transaction;
 
     public ulong LeaseEnd => _leases.Count == 0 ? ulong.MaxValue : _leases.Values.Min(lease => lease.End);
 
     public static TableTransaction Of(IKeyReader transaction) =>
-        transaction is Transaction own
+        transaction is ILayeredTransaction own
             ? own.GetLayer(static own => new TableTransaction(own))
             : throw TableCatalog.Unsupported(transaction);
 

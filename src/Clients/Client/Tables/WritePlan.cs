@@ -9,7 +9,7 @@ namespace TiKvActors.Client.Tables;
 /// </summary>
 internal sealed class WritePlan(TableTransaction tables, CancellationToken cancellation)
 {
-    private readonly Transaction _transaction = tables.Transaction;
+    private readonly ILayeredTransaction _transaction = tables.Transaction;
     private readonly Dictionary<TikvBytes, KeyWrite> _writes = [];
     private readonly List<KeyRange> _requiredReads = [];
 

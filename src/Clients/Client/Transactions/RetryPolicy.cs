@@ -53,7 +53,7 @@ internal sealed class RetryPolicy(TxnContext context, Call call, bool isPessimis
     {
         _failure = failure;
         _stallTimer?.Dispose();
-        if (attempt.Conflict is not { } lost)
+        if (attempt.Retry.Conflict is not { } lost)
         {
             await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
             return;
@@ -62,7 +62,7 @@ internal sealed class RetryPolicy(TxnContext context, Call call, bool isPessimis
         var isFirst = _lostKeys.Count == 0;
         if (isFirst)
             _stallTime = _minStallTime + (2 * duration);
-        _reserved = attempt.MayReserve ? ChooseKeys(lost, duration) : [];
+        _reserved = attempt.Retry.MayReserve ? ChooseKeys(lost, duration) : [];
         _lostKeys.Add(lost.Key);
         _queueKey = lost.QueueKey;
         var keepsTicket = _ticket?.Key == lost.QueueKey;
@@ -89,10 +89,10 @@ internal sealed class RetryPolicy(TxnContext context, Call call, bool isPessimis
             return;
         }
 
-        attempt.RetryTicket = _ticket;
+        attempt.Retry.Ticket = _ticket;
         if (_reserved.Count > 0)
             await ReserveAsync(attempt, _queueKey).ConfigureAwait(false);
-        attempt.UnclaimedQueueKey = _queueKey;
+        attempt.Retry.UnclaimedQueueKey = _queueKey;
         _stallTimer = Schedule(_stallTime, () => EndStall(attempt));
     }
 
@@ -111,7 +111,7 @@ internal sealed class RetryPolicy(TxnContext context, Call call, bool isPessimis
     {
         try
         {
-            using var ticketTimer = Schedule(_ticketTime, () => attempt.RetryTicket?.Dispose());
+            using var ticketTimer = Schedule(_ticketTime, () => attempt.Retry.Ticket?.Dispose());
             foreach (var keys in _reserved.Chunk(_reserved.Count <= FewKeys ? 1 : context.Options.MaxBatchRequests))
                 await attempt.ReserveAsync([.. keys], call.Remaining, call.Cancellation).ConfigureAwait(false);
         }
@@ -138,14 +138,14 @@ internal sealed class RetryPolicy(TxnContext context, Call call, bool isPessimis
             return;
         }
 
-        if (attempt.UnclaimedQueueKey is { } queueKey)
+        if (attempt.Retry.UnclaimedQueueKey is { } queueKey)
         {
             context.StalledQueues.Add(queueKey, _stallTime);
             if (_reserved.Count > 0)
                 attempt.Abort(Stalled());
         }
 
-        attempt.RetryTicket?.Dispose();
+        attempt.Retry.Ticket?.Dispose();
     }
 
     private ITimer Schedule(TimeSpan delay, Action action) =>

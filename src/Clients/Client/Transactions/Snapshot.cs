@@ -11,7 +11,7 @@ namespace TiKvActors.Client.Transactions;
 /// The timestamp to read at. 0: the first read determines it and holds it in <see cref="ServiceSafePointUpdater"/>;
 /// the transaction that owns the snapshot releases it.
 /// </param>
-internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOptions? options = null) : ISnapshot
+internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOptions? options = null) : ISnapshot, IClientReader
 {
     /// <summary>The estimated size of a key in a request, in addition to its bytes.</summary>
     private const int KeyOverheadBytes = 16;
@@ -26,7 +26,7 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
     /// <summary>Answers repeated gets; null if each of them goes to a store.</summary>
     internal ReadCache? Cache { get; set; }
 
-    internal TxnContext Context => context;
+    public TxnContext Context => context;
 
     public ulong Timestamp => Volatile.Read(ref _timestamp);
 

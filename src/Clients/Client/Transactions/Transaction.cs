@@ -1,7 +1,6 @@
 using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Routing;
 
@@ -11,26 +10,25 @@ namespace TiKvActors.Client.Transactions;
 /// <remarks>
 /// <see cref="TransactionSnapshot"/> decides what reads see, and which locks conflict. Each call counts as running from
 /// its start to its end, and uses the buffer and the read set only under the lock of <see cref="TransactionLifetime"/>.
-/// A call that waits for a store before it changes the buffer makes later calls wait for their turn. Reads of the
-/// snapshot run in parallel.
+/// A call that waits for a store before it changes the buffer makes later calls wait in the <see cref="CallQueue"/>.
+/// Reads of the snapshot run in parallel.
 /// </remarks>
-internal sealed class Transaction : ITransaction
+internal sealed class Transaction : ILayeredTransaction
 {
     private readonly TxnContext _context;
     private readonly TransactionLifetime _lifetime;
     private readonly TransactionSnapshot _snapshot;
     private readonly WriteBuffer _writes;
+    private readonly TransactionState _state;
+    private readonly CallQueue _calls;
+    private readonly TransactionLocks _locks;
     private readonly bool _isReadOnly;
     private readonly bool _isPessimistic;
     private readonly bool _isSerializable;
 
-    /// <summary>Null until the transaction locks a key at its store.</summary>
-    private PessimisticLocks? _locks;
-
-    /// <summary>The shard of each counter to which this transaction adds; null until it adds to one.</summary>
-    private Dictionary<ByteString, int>? _counterShards;
+    /// <summary>Null until the transaction adds to a counter.</summary>
+    private TransactionCounters? _counters;
     private ITransactionLayer? _layer;
-    private volatile bool _takesTurns;
     private bool _hasChanges;
     private bool _requiresCurrentReads;
 
@@ -41,10 +39,13 @@ internal sealed class Transaction : ITransaction
         _isReadOnly = options?.StartTimestamp is not null;
         _isPessimistic = options is { Pessimistic: true };
         _isSerializable = context.IsSerializable(options);
-        _takesTurns = _isPessimistic;
         _lifetime = new TransactionLifetime(this);
         _snapshot = new TransactionSnapshot(context, startTimestamp);
         _writes = new WriteBuffer(context.Options);
+        _calls = new CallQueue(context, isOrdered: _isPessimistic);
+        _state = new TransactionState(context, _lifetime, _snapshot, _writes, _isPessimistic, _isSerializable);
+        Retry = new RetryState(_state);
+        _locks = new TransactionLocks(_state, _calls, Retry, Fail);
     }
 
     public ulong StartTimestamp => _snapshot.Start.Timestamp;
@@ -65,32 +66,19 @@ internal sealed class Transaction : ITransaction
     internal bool MayBeCommitted =>
         _lifetime.IsCommitting || _lifetime.Failure is UndeterminedException || CommitTimestamp is not null;
 
-    /// <summary>The conflict that has ended the transaction; null if none.</summary>
-    internal LostConflict? Conflict { get; private set; }
-
-    /// <summary>
-    /// False if a retry must not lock keys ahead of its body: the body limits its waits, or acquires a distributed
-    /// lock.
-    /// </summary>
-    internal bool MayReserve { get; private set; } = true;
-
-    /// <summary>The turn that the transaction holds in <see cref="TxnContext.Conflicts"/>; null if none.</summary>
-    internal KeyedMutex<ByteString>.Ticket? RetryTicket { get; set; }
-
-    /// <summary>The guard for which a retry has queued; null once the application has locked it itself.</summary>
-    internal ByteString? UnclaimedQueueKey { get; set; }
-
     internal bool HasRunningCalls => _lifetime.HasRunningCalls;
 
-    internal bool IsPessimistic => _isPessimistic;
+    internal RetryState Retry { get; }
 
-    internal TxnContext Context => _context;
+    bool ILayeredTransaction.IsPessimistic => _isPessimistic;
+
+    TxnContext IClientReader.Context => _context;
 
     public async Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default)
     {
         using var running = _lifetime.StartCall();
         var requestKey = _context.RequestKey(key);
-        using (await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
+        using (await _calls.EnterAsync(cancellationToken).ConfigureAwait(false))
         {
             if (TryReadOwn(requestKey, out var own))
                 return own;
@@ -111,7 +99,7 @@ internal sealed class Transaction : ITransaction
         using var running = _lifetime.StartCall();
         var values = new byte[]?[keys.Count];
         var others = new List<int>();
-        using (await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
+        using (await _calls.EnterAsync(cancellationToken).ConfigureAwait(false))
         {
             for (var i = 0; i < keys.Count; i++)
             {
@@ -153,7 +141,7 @@ internal sealed class Transaction : ITransaction
     {
         using var running = _lifetime.StartCall();
         new ScanOptions { Limit = limit }.Check(range.Start.Span, range.End.Span);
-        var (own, progress) = await BeginScanAsync(range, isReverse: false, hasTurn: false, cancellationToken)
+        var (own, progress) = await BeginScanAsync(range, isReverse: false, isAtHead: false, cancellationToken)
             .ConfigureAwait(false);
         try
         {
@@ -187,11 +175,11 @@ internal sealed class Transaction : ITransaction
         // A pessimistic lock loads its value and keeps it, so the values must fit too.
         var options = new ScanOptions { KeysOnly = !_isPessimistic };
         options.Check(start.Span, end.Span);
-        _takesTurns = true;
-        using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
+        _calls.KeepOrder();
+        using var head = await _calls.EnterAsync(cancellationToken).ConfigureAwait(false);
         var requestKeys = new List<ByteString>();
         long bytes = 0;
-        var pairs = MergeAsync(start, end, options, hasTurn: true, cancellationToken);
+        var pairs = MergeAsync(start, end, options, isAtHead: true, cancellationToken);
         await foreach (var pair in pairs.ConfigureAwait(false))
         {
             _lifetime.ThrowIfEnded();
@@ -202,7 +190,7 @@ internal sealed class Transaction : ITransaction
         }
 
         if (_isPessimistic)
-            await LockAtStoresAsync(requestKeys, LockPurpose.Write, wait: null, cancellationToken)
+            await _locks.LockAsync(requestKeys, LockPurpose.Write, wait: null, cancellationToken)
                 .ConfigureAwait(false);
         using (_lifetime.EnterIfOpen())
             _writes.DeleteAll(requestKeys);
@@ -228,34 +216,9 @@ internal sealed class Transaction : ITransaction
     {
         using var running = _lifetime.StartCall();
         BeginChange();
-        var name = ByteString.CopyFrom(counter.Span);
-        var key = CounterEncoding.KeyOfShard(counter, ShardOf(name));
-        var requestKey = _context.RequestKey(key);
-        bool needsRead;
         using (_lifetime.EnterIfOpen())
-            needsRead = !_isPessimistic && _writes.Find(requestKey) is not { IsKnown: true };
-
-        // The read doesn't wait for the turn, so that additions to several counters share a round trip.
-        var reading = needsRead ? _snapshot.Current.GetAsync(key, cancellationToken) : Task.FromResult<byte[]?>(null);
-        try
-        {
-            _takesTurns = true;
-            using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
-            if (_isPessimistic)
-                await LockShardAsync(name, requestKey, cancellationToken).ConfigureAwait(false);
-            var value = await reading.ConfigureAwait(false);
-            using (_lifetime.EnterIfOpen())
-            {
-                if (_writes.Find(requestKey) is { IsKnown: true } own)
-                    value = own.KnownValue?.ToByteArray();
-                var sum = checked(CounterEncoding.Parse(key, value) + amount);
-                _writes.Put(requestKey, ByteString.CopyFromUtf8(CounterEncoding.Format(sum)));
-            }
-        }
-        finally
-        {
-            await ((Task)reading).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
+            _counters ??= new TransactionCounters(_state, _calls, _locks);
+        await _counters.AddAsync(counter, amount, cancellationToken).ConfigureAwait(false);
     }
 
     public async Task<byte[]?> LockAsync(
@@ -276,7 +239,7 @@ internal sealed class Transaction : ITransaction
         BeginChange();
         var requestKeys = keys.Select(_context.RequestKey).ToList();
         if (wait is not null)
-            MayReserve = false;
+            Retry.MayReserve = false;
         if (!_isPessimistic)
         {
             var values = await BatchGetAsync(keys, cancellationToken).ConfigureAwait(false);
@@ -289,8 +252,8 @@ internal sealed class Transaction : ITransaction
             return values;
         }
 
-        using var turn = await TakeTurnAsync(cancellationToken, wait ?? TimeSpan.Zero).ConfigureAwait(false);
-        await LockAtStoresAsync(requestKeys, LockPurpose.Read, wait, cancellationToken).ConfigureAwait(false);
+        using var head = await _calls.EnterAsync(cancellationToken, wait ?? TimeSpan.Zero).ConfigureAwait(false);
+        await _locks.LockAsync(requestKeys, LockPurpose.Read, wait, cancellationToken).ConfigureAwait(false);
         using (_lifetime.EnterIfOpen())
             return requestKeys.ConvertAll(requestKey => _writes.Find(requestKey)!.KnownValue?.ToByteArray());
     }
@@ -312,21 +275,8 @@ internal sealed class Transaction : ITransaction
             );
         if (_context.IsTikv)
             throw new InvalidRequestException("TiKV cannot skip locked keys: use LockAsync without a wait");
-        using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
-        // This does not count as a read of the snapshot: it returns only keys that it has locked.
-        await _snapshot.RefreshIfUnreadAsync(cancellationToken).ConfigureAwait(false);
-        var locked = new List<Pair>();
-        ReadRange? rest = RequestRangeOf(range);
-        while (rest is not null && locked.Count < limit)
-        {
-            var page = await LockPageAsync(rest.Value, limit - locked.Count, cancellationToken).ConfigureAwait(false);
-            foreach (var pair in page.Pairs)
-                locked.Add(new Pair(_context.Keys.ToUserKey(pair.Key).ToArray(), pair.Value.ToByteArray()));
-            rest = page.Rest;
-        }
-
-        _lifetime.ThrowIfEnded();
-        return locked;
+        using var head = await _calls.EnterAsync(cancellationToken).ConfigureAwait(false);
+        return await _locks.LockAvailableAsync(RequestRangeOf(range), limit, cancellationToken).ConfigureAwait(false);
     }
 
     public Savepoint SetSavepoint()
@@ -371,7 +321,7 @@ internal sealed class Transaction : ITransaction
             }
             finally
             {
-                _locks?.Forget();
+                _locks.Taken?.Forget();
                 _lifetime.EndCommit(failure);
             }
         });
@@ -406,22 +356,57 @@ internal sealed class Transaction : ITransaction
     {
         using (_lifetime.EnterIfOpen())
         {
-            MayReserve = false;
+            Retry.MayReserve = false;
             _requiresCurrentReads = true;
             return !_context.IsTikv || ReadSetValidator.Of(_context, _snapshot, _snapshot.Reads, _writes) is null;
         }
     }
 
-    /// <summary>Makes the commit validate a range that the transaction has read, at any isolation level.</summary>
-    internal void RequireUnchanged(KeyRange range)
+    /// <summary>
+    /// Locks keys at their stores, before the application's first call. That changes nothing about its calls. An
+    /// optimistic transaction relies on locks only in its commit.
+    /// </summary>
+    internal async Task ReserveAsync(List<ByteString> requestKeys, TimeSpan wait, CancellationToken cancellationToken)
     {
+        using var running = _lifetime.StartCall();
+        using var head = await _calls.EnterAsync(cancellationToken).ConfigureAwait(false);
+        await _locks.LockAsync(requestKeys, LockPurpose.Read, wait, cancellationToken).ConfigureAwait(false);
         using (_lifetime.EnterIfOpen())
-            _snapshot.Require(RequestRangeOf(range));
+            requestKeys.ForEach(key => _writes.Find(key)!.IsOnlyReserved = true);
+        if (!_isPessimistic)
+            _snapshot.MoveTo(0);
     }
 
-    /// <summary>Returns the transaction's layer. From now on, a repeated read needs no request.</summary>
-    internal T GetLayer<T>(Func<Transaction, T> create)
-        where T : ITransactionLayer
+    /// <summary>
+    /// Commits the transaction, unless the application has ended it. If an error has ended it, throws that error again:
+    /// an application that has caught or missed it must not believe that the transaction is committed.
+    /// </summary>
+    internal Task CompleteAsync(CancellationToken cancellationToken) =>
+        IsOpen ? CommitAsync(cancellationToken) : _lifetime.ThrowIfFailedAsync();
+
+    /// <summary>Frees the memory and the snapshot after the last call. Only the outcome is still needed.</summary>
+    internal void Free()
+    {
+        _writes.Clear();
+        _snapshot.Free();
+        Interlocked.Exchange(ref _counters, null)?.Release(Retry.Conflict);
+    }
+
+    /// <summary>Rolls the transaction back, unless it has ended or is committing.</summary>
+    internal void Abort(Exception? failure)
+    {
+        if (_lifetime.TryAbort(failure))
+            _locks.RollBack();
+    }
+
+    public Exception Fail(Exception failure)
+    {
+        NoteConflict(failure);
+        Abort(failure);
+        return failure;
+    }
+
+    T ILayeredTransaction.GetLayer<T>(Func<ILayeredTransaction, T> create)
     {
         using (_lifetime.EnterIfOpen())
         {
@@ -431,29 +416,34 @@ internal sealed class Transaction : ITransaction
         }
     }
 
-    /// <summary>Counts a call of the layer as running, so that no commit or savepoint can divide it.</summary>
-    internal TransactionLifetime.RunningCall StartCall() => _lifetime.StartCall();
+    TransactionLifetime.RunningCall ILayeredTransaction.StartCall() => _lifetime.StartCall();
 
-    /// <summary>Returns the snapshot, which no longer moves. Reads from it are not validated.</summary>
-    internal async Task<Snapshot> FixSnapshotAsync(CancellationToken cancellationToken)
+    void ILayeredTransaction.CheckLimits(int keys, long bytes) => _writes.CheckLimits(keys, bytes);
+
+    void ILayeredTransaction.RequireUnchanged(KeyRange range)
+    {
+        using (_lifetime.EnterIfOpen())
+            _snapshot.Require(RequestRangeOf(range));
+    }
+
+    async Task<ISnapshot> ILayeredTransaction.FixSnapshotAsync(CancellationToken cancellationToken)
     {
         using var running = _lifetime.StartCall();
-        using (await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
+        using (await _calls.EnterAsync(cancellationToken).ConfigureAwait(false))
             await BeginReadAsync(scanned: null, cancellationToken).ConfigureAwait(false);
         var call = _context.Start("creating a snapshot", RetrySafety.Read, cancellationToken);
         await _snapshot.Current.EnsureTimestampAsync(call).ConfigureAwait(false);
         return _snapshot.Current;
     }
 
-    /// <summary>Writes distinct keys: all of them, or none.</summary>
-    internal async Task WriteAllAsync(IEnumerable<KeyWrite> writes, CancellationToken cancellationToken)
+    async Task ILayeredTransaction.WriteAllAsync(IEnumerable<KeyWrite> writes, CancellationToken cancellationToken)
     {
         using var running = _lifetime.StartCall();
         BeginChange();
         var mutations = writes.Select(ToMutation).ToList();
-        using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
+        using var head = await _calls.EnterAsync(cancellationToken).ConfigureAwait(false);
         if (_isPessimistic)
-            await LockAtStoresAsync(mutations.ConvertAll(m => m.Key), LockPurpose.Write, wait: null, cancellationToken)
+            await _locks.LockAsync(mutations.ConvertAll(m => m.Key), LockPurpose.Write, wait: null, cancellationToken)
                 .ConfigureAwait(false);
         using (_lifetime.EnterIfOpen())
         {
@@ -472,100 +462,8 @@ internal sealed class Transaction : ITransaction
                 };
     }
 
-    /// <inheritdoc cref="WriteBuffer.CheckLimits"/>
-    internal void CheckLimits(int keys, long bytes) => _writes.CheckLimits(keys, bytes);
-
-    /// <summary>
-    /// Locks keys at their stores, before the application's first call. That changes nothing about its calls. An
-    /// optimistic transaction relies on locks only in its commit.
-    /// </summary>
-    internal async Task ReserveAsync(List<ByteString> requestKeys, TimeSpan wait, CancellationToken cancellationToken)
-    {
-        using var running = _lifetime.StartCall();
-        await LockAtStoresAsync(requestKeys, LockPurpose.Read, wait, cancellationToken).ConfigureAwait(false);
-        using (_lifetime.EnterIfOpen())
-            requestKeys.ForEach(key => _writes.Find(key)!.IsOnlyReserved = true);
-        if (!_isPessimistic)
-            _snapshot.MoveTo(0);
-    }
-
-    /// <summary>Lets this client's retries go first if this transaction competes with them.</summary>
-    /// <exception cref="WriteConflictException">It does, and is rolled back.</exception>
-    internal void YieldToRetries()
-    {
-        if (_context.Conflicts.IsEmpty)
-            return;
-        BufferedKey? contested;
-        using (_lifetime.Enter())
-            contested = IsOpen ? _writes.Keys.FirstOrDefault(IsContested) : null;
-        if (contested is null)
-            return;
-        var key = _context.Keys.ToUserKey(contested.RequestKey).ToArray();
-        var message =
-            $"other transactions are already waiting to write key {KeyText.Brief(key)}: run this transaction again";
-        throw Fail(new WriteConflictException(message, key, conflictTimestamp: 0));
-
-        bool IsContested(BufferedKey own)
-        {
-            var queueKey = QueueKeyOf(own.RequestKey);
-            // A transaction that has locked the guard has already had to queue for it.
-            return _context.Conflicts.IsHeld(queueKey) && _writes.Find(queueKey)?.Taken is null;
-        }
-    }
-
-    /// <summary>
-    /// Commits the transaction, unless the application has ended it. If an error has ended it, throws that error again:
-    /// an application that has caught or missed it must not believe that the transaction is committed.
-    /// </summary>
-    internal Task CompleteAsync(CancellationToken cancellationToken) =>
-        IsOpen ? CommitAsync(cancellationToken) : _lifetime.ThrowIfFailedAsync();
-
-    /// <summary>Frees the memory and the snapshot after the last call. Only the outcome is still needed.</summary>
-    internal void Free()
-    {
-        _writes.Clear();
-        _snapshot.Free();
-        if (Interlocked.Exchange(ref _counterShards, null) is not { } shards)
-            return;
-        var lostKey = Conflict is null ? null : _context.Keys.ToUserKey(Conflict.Key).ToArray();
-        foreach (var (counter, shard) in shards)
-        {
-            if (lostKey is not null && lostKey.SequenceEqual(CounterEncoding.KeyOfShard(counter.Memory, shard)))
-                _context.CounterShards.NoteCollision(counter);
-            _context.CounterShards.Release(counter, shard);
-        }
-    }
-
     private ReadRange RequestRangeOf(KeyRange range) =>
         new(_context.Keys.ToRequestStart(range.Start.Span), _context.Keys.ToRequestEnd(range.End.Span));
-
-    private int ShardOf(ByteString counter)
-    {
-        using (_lifetime.EnterIfOpen())
-        {
-            _counterShards ??= [];
-            if (!_counterShards.ContainsKey(counter))
-                _counterShards.Add(counter, _context.CounterShards.Take(counter));
-            return _counterShards[counter];
-        }
-    }
-
-    /// <summary>A pessimistic transaction waits instead of conflicting, and then finds a newer commit.</summary>
-    private async Task LockShardAsync(ByteString counter, ByteString requestKey, CancellationToken cancellationToken)
-    {
-        var hasCollided = true;
-        try
-        {
-            var taken = await LockAtStoresAsync([requestKey], LockPurpose.Add, wait: null, cancellationToken)
-                .ConfigureAwait(false);
-            hasCollided = taken is [var only] && only.ForUpdateTs > Math.Max(StartTimestamp, ReadTimestamp);
-        }
-        finally
-        {
-            if (hasCollided)
-                _context.CounterShards.NoteCollision(counter);
-        }
-    }
 
     /// <returns>The commit timestamp; null if there is nothing to commit.</returns>
     private async Task<ulong?> RunCommitAsync(ulong deadline, CancellationToken cancellationToken)
@@ -573,7 +471,7 @@ internal sealed class Transaction : ITransaction
         // A retry that has only read doesn't need the keys that were reserved for it.
         if (!_hasChanges)
         {
-            _locks?.ReleaseAll();
+            _locks.Taken?.ReleaseAll();
             _writes.Clear();
         }
 
@@ -598,8 +496,8 @@ internal sealed class Transaction : ITransaction
 
         var isNew = StartTimestamp == 0;
         var startTs = await _snapshot.Start.EnsureTimestampAsync(call).ConfigureAwait(false);
-        if (!_isPessimistic && _locks is not null)
-            await _locks.TakeForCommitAsync(_writes, _snapshot.Current, call).ConfigureAwait(false);
+        if (!_isPessimistic && _locks.Taken is { } reserved)
+            await reserved.TakeForCommitAsync(_writes, _snapshot.Current, call).ConfigureAwait(false);
         var minCommitTs = isNew ? startTs + 1 : 0;
         var committer = new TwoPhaseCommitter(
             _context,
@@ -609,15 +507,13 @@ internal sealed class Transaction : ITransaction
             primary,
             deadline,
             check,
-            NoteWaitFor
+            Retry.NoteWaitFor
         )
         {
             Layer = _layer,
         };
         return await committer.RunAsync(cancellationToken).ConfigureAwait(false);
     }
-
-    private void NoteWaitFor(ByteString requestKey) => RetryTicket?.NoteWaitFor(requestKey);
 
     private void NoteConflict(Exception failure)
     {
@@ -626,22 +522,7 @@ internal sealed class Transaction : ITransaction
         _layer?.NoteConflict(conflict);
         // A record's index entries change with each commit, so retries must queue for the record.
         var origin = _layer?.OriginOf(conflict.Key) ?? conflict.Key;
-        var key = _context.Keys.ToRequestKey(origin.Span);
-        using (_lifetime.Enter())
-        {
-            var claimed = _isPessimistic ? _locks?.Order ?? [] : _writes.Keys.Select(own => own.RequestKey);
-            Conflict ??= new LostConflict(key, QueueKeyOf(key), [.. claimed.Take(RetryPolicy.MaxReservedKeys)]);
-        }
-    }
-
-    /// <summary>Returns the <see cref="LostConflict.QueueKey"/> for a conflict over a key.</summary>
-    private ByteString QueueKeyOf(ByteString requestKey)
-    {
-        if (!_isSerializable || _snapshot.Reads.FindScanOf(requestKey) is not { } scan)
-            return requestKey;
-        // A bound may be empty, or longer than any key.
-        var start = _context.Keys.ToUserKey(scan.Start).Span;
-        return RequestLimits.CheckKey(start) is null ? scan.Start : _context.Keys.ToRequestKey([0]);
+        Retry.NoteConflict(_context.Keys.ToRequestKey(origin.Span), _locks.Taken);
     }
 
     /// <returns>False if the caller must read the key from the snapshot.</returns>
@@ -658,11 +539,10 @@ internal sealed class Transaction : ITransaction
         }
     }
 
-    /// <summary>
-    /// Prepares the snapshot for a read, or aborts the transaction. The caller must be first in the call queue.
-    /// </summary>
+    /// <summary>Prepares the snapshot for a read, or aborts the transaction.</summary>
     private async ValueTask BeginReadAsync(ReadRange? scanned, CancellationToken cancellationToken)
     {
+        _calls.AssertEntered();
         try
         {
             await _snapshot.BeginReadAsync(scanned, cancellationToken).ConfigureAwait(false);
@@ -682,7 +562,7 @@ internal sealed class Transaction : ITransaction
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        var pairs = MergeAsync(start, end, options, hasTurn: false, cancellationToken)
+        var pairs = MergeAsync(start, end, options, isAtHead: false, cancellationToken)
             .GetAsyncEnumerator(CancellationToken.None);
         await using var disposal = pairs.ConfigureAwait(false);
         for (var left = options.Limit ?? long.MaxValue; ; left--)
@@ -704,14 +584,14 @@ internal sealed class Transaction : ITransaction
         TikvBytes start,
         TikvBytes end,
         ScanOptions options,
-        bool hasTurn,
+        bool isAtHead,
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
         var (own, progress) = await BeginScanAsync(
                 new KeyRange(start, end),
                 options.Reverse,
-                hasTurn,
+                isAtHead,
                 cancellationToken
             )
             .ConfigureAwait(false);
@@ -747,12 +627,12 @@ internal sealed class Transaction : ITransaction
     private async ValueTask<(List<BufferedValue> Own, ScanProgress Progress)> BeginScanAsync(
         KeyRange keys,
         bool isReverse,
-        bool hasTurn,
+        bool isAtHead,
         CancellationToken cancellationToken
     )
     {
         var range = RequestRangeOf(keys);
-        using var turn = hasTurn ? null : await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
+        using var head = isAtHead ? null : await _calls.EnterAsync(cancellationToken).ConfigureAwait(false);
         await BeginReadAsync(range, cancellationToken).ConfigureAwait(false);
         using (_lifetime.EnterIfOpen())
             return (_writes.KnownValuesIn(range), _snapshot.Reads.BeginScan(range, isReverse));
@@ -771,155 +651,12 @@ internal sealed class Transaction : ITransaction
             throw new InvalidRequestException(error);
         var requestKey = _context.Keys.ToRequestKey(key.Span);
         var bytes = ByteString.CopyFrom(value.Span);
-        using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
+        using var head = await _calls.EnterAsync(cancellationToken).ConfigureAwait(false);
         if (_isPessimistic)
-            await LockAtStoresAsync([requestKey], LockPurpose.Write, wait: null, cancellationToken)
+            await _locks.LockAsync([requestKey], LockPurpose.Write, wait: null, cancellationToken)
                 .ConfigureAwait(false);
         using (_lifetime.EnterIfOpen())
             write(_writes, requestKey, bytes);
-    }
-
-    /// <summary>
-    /// Takes the pessimistic locks that the transaction lacks, and returns them. The caller must be first in the call
-    /// queue.
-    /// </summary>
-    private async Task<AcquiredLock[]> LockAtStoresAsync(
-        List<ByteString> requestKeys,
-        LockPurpose purpose,
-        TimeSpan? wait,
-        CancellationToken cancellationToken
-    )
-    {
-        if (UnclaimedQueueKey is { } queueKey && requestKeys.Contains(queueKey))
-            UnclaimedQueueKey = null;
-        List<KeyToLock> wanted;
-        using (_lifetime.EnterIfOpen())
-            wanted = _writes
-                .FindUnlocked(requestKeys)
-                .ConvertAll(key => new KeyToLock(key, _snapshot.MustBeUnchanged(key, purpose)));
-        AcquiredLock[] taken = [];
-        if (wanted.Count > 0)
-        {
-            var primary = _writes.Primary ?? wanted[0].Key;
-            taken = await TakeLocksAsync(
-                    locks =>
-                        locks.TakeAsync(
-                            wanted,
-                            primary,
-                            Math.Max(StartTimestamp, ReadTimestamp),
-                            wait,
-                            cancellationToken
-                        ),
-                    wanted.Count,
-                    cancellationToken
-                )
-                .ConfigureAwait(false);
-        }
-
-        using (_lifetime.EnterIfOpen())
-        {
-            for (var i = 0; i < taken.Length; i++)
-            {
-                _writes.Lock(wanted[i].Key, _isPessimistic ? taken[i] : null);
-                _snapshot.NoteLock(wanted[i].Key, taken[i], purpose);
-            }
-
-            requestKeys.ForEach(key => _writes.Find(key)!.IsOnlyReserved = false);
-        }
-
-        return taken;
-    }
-
-    /// <summary>Locks available keys at the start of a range. The caller must be first in the call queue.</summary>
-    private async Task<LockedPage> LockPageAsync(ReadRange range, int limit, CancellationToken cancellationToken)
-    {
-        var page = await TakeLocksAsync(
-                locks => locks.TakeAvailableAsync(NewSearch(), CheckLimits, cancellationToken),
-                limit,
-                cancellationToken
-            )
-            .ConfigureAwait(false);
-        using (_lifetime.EnterIfOpen())
-        {
-            // A store that has lost one of this transaction's locks offers the key again.
-            var added = page.Pairs.Where(pair => _writes.Find(pair.Key) is null).ToList();
-            foreach (var pair in added)
-                _writes.Lock(pair.Key, new AcquiredLock(pair.Value, ReadTimestamp));
-            return page with { Pairs = added };
-        }
-
-        LockAvailableCall NewSearch() => new(_context, StartTimestamp, ReadTimestamp, _writes.Primary, range, limit);
-
-        void CheckLimits(List<ByteString> requestKeys)
-        {
-            using (_lifetime.EnterIfOpen())
-                _writes.FindUnlocked(requestKeys);
-        }
-    }
-
-    private async Task<T> TakeLocksAsync<T>(
-        Func<PessimisticLocks, Task<T>> take,
-        int keys,
-        CancellationToken cancellationToken
-    )
-    {
-        if (_locks is null)
-        {
-            var call = _context.Start("starting a transaction", RetrySafety.Read, cancellationToken);
-            var startTs = await _snapshot.Start.EnsureTimestampAsync(call).ConfigureAwait(false);
-            using (_lifetime.EnterIfOpen())
-                _locks = new PessimisticLocks(_context, startTs, loadsValues: _isPessimistic, NoteWaitFor);
-        }
-
-        try
-        {
-            return await _context.Telemetry.ObserveAsync("txn.lock", () => take(_locks), keys).ConfigureAwait(false);
-        }
-        catch (TxnRetryableException e)
-        {
-            // A commit would now write only part of the transaction. The rollback also lets other transactions have the
-            // locks.
-            Fail(e);
-            throw;
-        }
-        catch (OperationCanceledException)
-        {
-            if (!cancellationToken.IsCancellationRequested)
-                _lifetime.ThrowIfEnded();
-            throw PessimisticLocks.Interrupted(cancellationToken);
-        }
-    }
-
-    /// <summary>Waits until earlier calls have changed the buffer.</summary>
-    /// <param name="wait">How much longer than the call timeout that may take.</param>
-    private async ValueTask<IDisposable?> TakeTurnAsync(CancellationToken cancellationToken, TimeSpan wait = default)
-    {
-        if (!_takesTurns)
-            return null;
-        var timeout = wait + _context.Options.CallTimeout;
-        return await _context.Calls.EnterAsync(this, timeout, cancellationToken).ConfigureAwait(false)
-            ?? throw new DeadlineExceededException(
-                $"the call has waited {timeout.TotalSeconds:0.###} s for earlier calls of its transaction, which "
-                    + "lock keys and delete ranges one after the other: lock many keys with a single LockAsync"
-            );
-    }
-
-    /// <summary>Rolls the transaction back because of an error, and returns that error.</summary>
-    internal Exception Fail(Exception failure)
-    {
-        NoteConflict(failure);
-        Abort(failure);
-        return failure;
-    }
-
-    /// <summary>Rolls the transaction back, unless it has ended or is committing.</summary>
-    internal void Abort(Exception? failure)
-    {
-        if (!_lifetime.TryAbort(failure) || _locks is null)
-            return;
-        if (_writes.Primary is { } primary)
-            _context.Locks.NoteOwnRollback(StartTimestamp, primary);
-        _locks.ReleaseAll();
     }
 
     /// <summary>Begins each call that writes or locks.</summary>

@@ -3,9 +3,9 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Transactions;
 
-internal sealed class TransactionClient(TxnContext context) : ITransactionClient
+internal sealed class TransactionClient(TxnContext context) : ITransactionClient, IClientReader
 {
-    internal TxnContext Context => context;
+    public TxnContext Context => context;
 
     public ITikvSerializer Serializer => context.Options.Serializer;
 
@@ -139,8 +139,8 @@ internal sealed class TransactionClient(TxnContext context) : ITransactionClient
                     if (retries is not null)
                         await retries.PrepareAsync(attempt).ConfigureAwait(false);
                     var result = await body(attempt).ConfigureAwait(false);
-                    if (retries is null)
-                        attempt.YieldToRetries();
+                    if (retries is null && attempt.Retry.FindWaitingRetry() is { } conflict)
+                        throw attempt.Fail(conflict);
                     await attempt.CompleteAsync(cancellationToken).ConfigureAwait(false);
                     return result;
                 }

@@ -50,6 +50,8 @@ internal sealed class TransactionSnapshot
 
     public Snapshot Current { get; private set; }
 
+    public ulong NewestTimestamp => Math.Max(Start.Timestamp, Current.Timestamp);
+
     public ReadSet Reads { get; }
 
     /// <summary>The reads that the commit validates at any isolation level; null if none.</summary>

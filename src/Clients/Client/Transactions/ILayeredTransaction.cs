@@ -1,0 +1,35 @@
+namespace TiKvActors.Client.Transactions;
+
+/// <summary>A reader that belongs to a <see cref="TikvClient"/>, and not a fake or a wrapper.</summary>
+internal interface IClientReader
+{
+    TxnContext Context { get; }
+}
+
+/// <summary>What a layer above transactions needs of one, beyond its public calls.</summary>
+internal interface ILayeredTransaction : ITransaction, IClientReader
+{
+    bool IsPessimistic { get; }
+
+    /// <summary>Returns the transaction's layer. From now on, a repeated read needs no request.</summary>
+    T GetLayer<T>(Func<ILayeredTransaction, T> create)
+        where T : ITransactionLayer;
+
+    /// <summary>Counts a call of the layer as running, so that no commit or savepoint can divide it.</summary>
+    TransactionLifetime.RunningCall StartCall();
+
+    /// <summary>Returns the snapshot, which no longer moves. Reads from it are not validated.</summary>
+    Task<ISnapshot> FixSnapshotAsync(CancellationToken cancellationToken);
+
+    /// <inheritdoc cref="WriteBuffer.CheckLimits"/>
+    void CheckLimits(int keys, long bytes);
+
+    /// <summary>Writes distinct keys: all of them, or none.</summary>
+    Task WriteAllAsync(IEnumerable<KeyWrite> writes, CancellationToken cancellationToken);
+
+    /// <summary>Makes the commit validate a range that the transaction has read, at any isolation level.</summary>
+    void RequireUnchanged(KeyRange range);
+
+    /// <summary>Rolls the transaction back because of an error, and returns that error.</summary>
+    Exception Fail(Exception failure);
+}
