@@ -115,7 +115,7 @@ internal static class RedundancyChecks
             voters.GroupBy(n => n.Site).FirstOrDefault(site => 2 * site.Count() >= voters.Count())?.Key;
     }
 
-    /// <summary>Returns a warning if placement rules let some regions survive fewer failures than the others.</summary>
+    /// <summary>Warns if placement rules let regions survive fewer failures than max-replicas promises.</summary>
     private static Finding? CheckRuleCounts(uint replicas, ClusterLayout layout)
     {
         var regions = (layout.VoterSets ?? [])
