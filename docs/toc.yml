@@ -11,6 +11,7 @@
   items:
     - href: coding/dotnet.md
     - href: coding/tables.md
+    - href: coding/table-changes.md
     - href: coding/patterns.md
     - href: coding/applications.md
     - href: coding/instances.md

@@ -94,7 +94,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             health: Healthy
             unreadable: Thursday 2030-01-31
             deleted: 1, left: 0
-            table: Product { Name = Fig, Cents = 90 }
+            table: Offer { Title = Fig, Cents = 90, Day = Friday }
 
             """,
             await feed.RunAsync($"{name}/out/{name} {feed.Endpoint} {name}")

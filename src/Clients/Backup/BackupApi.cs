@@ -39,7 +39,10 @@ public sealed class BackupApi
     {
         ArgumentNullException.ThrowIfNull(location);
         options ??= new BackupOptions();
-        var files = location.FilesOf(options.Name ?? NameAt(_client.Connection.Environment.Time.GetUtcNow()), options.Key);
+        var files = location.FilesOf(
+            options.Name ?? NameAt(_client.Connection.Environment.Time.GetUtcNow()),
+            options.Key
+        );
         return BulkClient.RunAsync(
             _client,
             cluster => new BackupJob(cluster, files, options).RunAsync(cancellationToken),

@@ -193,7 +193,7 @@ internal static class TupleEncoding
 
     private static byte[] WithOtherSign(ReadOnlySpan<byte> bits) => [(byte)(bits[0] ^ 0x80), .. bits[1..]];
 
-    private static byte[] Inverted(ReadOnlySpan<byte> bytes) => Array.ConvertAll(bytes.ToArray(), one => (byte)~one);
+    public static byte[] Inverted(ReadOnlySpan<byte> bytes) => Array.ConvertAll(bytes.ToArray(), one => (byte)~one);
 
     // ---- reading
 

@@ -8,8 +8,8 @@ public sealed class TableRestoreTests(SharedPlayground cluster) : BackupTestBase
     [Fact]
     public async Task Restored_table_keeps_its_indexes_and_references()
     {
-        var folders = new TikvTable<Folder>("folder", folder => new(folder.Id));
-        var children = folders.Reference("parent", folders, folder => new(folder.Parent), OnDelete.Cascade);
+        var folders = new TikvTable<Folder, int>("folder", folder => folder.Id);
+        var children = folders.Reference("parent", folders, folder => folder.Parent, OnDelete.Cascade);
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await client.Transactions.RunAsync(transaction => folders.InsertAsync(transaction, new Folder(1, null)));
         await client.Transactions.RunAsync(transaction => folders.InsertAsync(transaction, new Folder(2, 1)));
@@ -19,7 +19,7 @@ public sealed class TableRestoreTests(SharedPlayground cluster) : BackupTestBase
 
         await using var copy = new TikvClient($"{cluster.Endpoint},keyspace={name}-copy");
         Assert.Equal(new Folder(2, 1), await children.ScanAsync(copy.Transactions, new(1)).SingleAsync());
-        await copy.Transactions.RunAsync(transaction => folders.DeleteAsync(transaction, new(1)));
+        await copy.Transactions.RunAsync(transaction => folders.DeleteAsync(transaction, 1));
         Assert.Equal(0, await folders.CountAsync(copy.Transactions));
     }
 

@@ -164,15 +164,16 @@ public sealed class RandomTableTests
         private Task CallAsync(ITransaction transaction, OldBlog program)
         {
             var post = AnyPost();
-            var key = program.Posts.KeyOf(post);
+            var key = post.Key;
             return _random.Next(program == _blog ? 14 : 11) switch
             {
-                < 5 => program.Posts.PutAsync(transaction, post),
+                < 4 => program.Posts.PutAsync(transaction, post),
+                4 => program.Posts.BatchPutAsync(transaction, [post, AnyPost(), AnyPost()]),
                 5 => program.Posts.InsertAsync(transaction, post),
-                6 => program.Posts.DeleteAsync(transaction, key),
+                6 => program.Posts.BatchDeleteAsync(transaction, OneIn(3) ? [key, AnyPost().Key] : [key]),
                 < 10 => program.Authors.PutAsync(transaction, new Author(_random.Next(3))),
-                10 => program.Authors.DeleteAsync(transaction, new(_random.Next(3))),
-                11 => _blog.Replies.DeleteAsync(transaction, new(_random.Next(4))),
+                10 => program.Authors.DeleteAsync(transaction, _random.Next(3)),
+                11 => _blog.Replies.DeleteAsync(transaction, _random.Next(4)),
                 _ => _blog.Replies.PutAsync(transaction, new Reply(_random.Next(4), key, IdOrNull(4))),
             };
         }
@@ -195,7 +196,11 @@ public sealed class RandomTableTests
             {
                 Assert.False(isBuilt, e.Message);
                 foreach (var violation in e.Report.Violations)
-                    await client.RunAsync(transaction => _blog.Posts.DeleteAsync(transaction, violation.Key));
+                {
+                    var key = (violation.Key.Get<int>(0), violation.Key.Get<int>(1));
+                    await client.RunAsync(transaction => _blog.Posts.DeleteAsync(transaction, key));
+                }
+
                 throw;
             }
             catch (IndexNotReadyException)
@@ -214,23 +219,26 @@ public sealed class RandomTableTests
             await CheckAsync(OneIn(4) ? earlier : now);
         }
 
-        private async Task CheckAsync(IKeyReader reader)
+        private async Task CheckAsync(ITransactionalReader reader)
         {
             var posts = await _blog.Posts.ScanAsync(reader).ToListAsync();
             var replies = await _blog.Replies.ScanAsync(reader).ToListAsync();
-            Assert.Empty(replies.Select(reply => reply.Post).Except(posts.Select(_blog.Posts.KeyOf)));
+            Assert.Empty(replies.Select(reply => reply.Post).Except(posts.Select(post => post.Key)));
             Assert.Empty(replies.Select(reply => reply.To).OfType<int>().Except(replies.Select(reply => reply.Id)));
 
             var tenant = AnyPost().Tenant;
             var local = posts.FindAll(post => post.Tenant == tenant);
-            TupleKey partition = _isPartitioned ? new(tenant) : default;
             await TryAsync(async () =>
             {
-                await CompareAsync(_blog.BySlug, partition, local.OrderBy(post => post.Slug));
+                await CompareAsync(InPartition(_blog.BySlug), TupleRange.All, local.OrderBy(post => post.Slug));
                 Assert.Distinct(local.Select(post => post.Slug).OfType<string>());
             });
             await TryAsync(() =>
-                CompareAsync(_blog.ByTag, partition, "abc".SelectMany(tag => local.Where(p => p.Tags.Contains(tag))))
+                CompareAsync(
+                    InPartition(_blog.ByTag),
+                    TupleRange.All,
+                    "abc".SelectMany(tag => local.Where(p => p.Tags.Contains(tag)))
+                )
             );
             await TryAsync(async () =>
             {
@@ -240,7 +248,9 @@ public sealed class RandomTableTests
                 Assert.Empty(posts.Select(post => post.Author).OfType<int>().Except(authors));
             });
 
-            async Task CompareAsync(TikvIndex<Post> index, TupleKey leading, IEnumerable<Post> expected)
+            TikvIndex<Post> InPartition(TikvIndex<Post> index) => _isPartitioned ? index.In(tenant) : index;
+
+            async Task CompareAsync(TikvIndex<Post> index, TupleRange leading, IEnumerable<Post> expected)
             {
                 var found = await index.ScanAsync(reader, leading).ToListAsync();
                 Assert.Equal(expected, found);

@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using TiKvActors.Client.Tests.Programs;
@@ -5,46 +6,41 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tests.Tables;
 
-/// <summary>Tests tables in virtual time, so that leases cost nothing.</summary>
-public sealed class TableTests
+public sealed class TableTests : TableTestBase
 {
-    private readonly VirtualTime _time = new();
-    private readonly FakeCluster _cluster;
-    private readonly ITransactionClient _client;
     private readonly OldBlog _old = new();
     private readonly Blog _blog = new();
 
-    public TableTests()
-    {
-        _cluster = new FakeCluster { Time = _time };
-        _client = _time.Run(() => _cluster.ConnectAsync()).Transactions;
-    }
-
     /// <summary>Later releases must read this layout.</summary>
     [Fact]
-    public void Keys_are_tuples_and_values_are_JSON() =>
-        _time.Run(async () =>
+    public void Keys_are_tuples_and_records_are_JSON() =>
+        Time.Run(async () =>
         {
-            await PutAsync(new Blog(isPartitioned: true), new Post(7, "figs", "a", Tenant: 3));
-            var pairs = await _client.ScanPrefixAsync((TikvBytes)new TupleKey("table:post")).ToListAsync();
-            var text = string.Join('\n', pairs.Select(p => $"{TupleKey.FromBytes(p.Key)} {p.ValueString}".Trim()));
+            var blog = new Blog(isPartitioned: true);
+            await Client.RunAsync(t => blog.Authors.PutAsync(t, new(1)));
+            await PutAsync(blog, new Post(7, "figs", "a", Author: 1, Tenant: 3));
+            var pairs = await Client.ScanPrefixAsync((TikvBytes)new TupleKey("table:post")).ToListAsync();
+            var text = string.Join('\n', pairs.Select(p => $"{TupleKey.FromBytes(p.Key)} {Format(p.Value)}".Trim()));
             Assert.Equal(
                 """
-                ("table:post") {"version":N,"isPartitioned":true,"indexes":{"slug":{"id":N,"state":"Ready","isUnique":true},"tag":{"id":N,"state":"Ready","isUnique":false},"author":{"id":N,"state":"Ready","isUnique":false,"parent":"author"}},"children":["reply.post"],"holds":{}}
-                ("table:post", null, "by:author", (3, 7))
-                ("table:post", 3, "by:slug", "figs") "(\"table:post\", 3, \"record\", 7)"
+                ("table:post") {"format":1,"revision":N,"key":"(long, long)","isPartitioned":true,"isDropping":false,"shape":{"members":{"":"object","id":"long","slug":"string","tags":"string","author":"long","tenant":"long"},"addedAt":{}},"newMembers":[],"migration":0,"requiredMigration":0,"oldestForm":0,"migrations":{},"indexes":{"slug":{"id":N,"state":"Ready","type":"(string)","isUnique":true},"tag":{"id":N,"state":"Ready","type":"(string, long)","isUnique":false},"author":{"id":N,"state":"Ready","type":"(long)","isUnique":false,"parent":"author"}},"children":["reply.post"],"deletionIntents":{}}
+                ("table:post", null, "by:author", 1, (3, 7))
+                ("table:post", 3, "by:slug", "figs") ((3, 7))
                 ("table:post", 3, "by:tag", "a", 7, (3, 7))
-                ("table:post", 3, "record", 7) {"id":7,"slug":"figs","tags":"a","author":null,"tenant":3}
+                ("table:post", 3, "record", 7) {"id":7,"slug":"figs","tags":"a","author":1,"tenant":3}
                 """,
                 System.Text.RegularExpressions.Regex.Replace(text, @"\d{5,}", "N")
             );
+
+            static string Format(byte[] value) =>
+                value is [] or [(byte)'{', ..] ? Encoding.UTF8.GetString(value) : $"{TupleKey.FromBytes(value)}";
         });
 
     [Fact]
     public void Query_selects_by_leading_elements_bounds_and_text() =>
-        _time.Run(async () =>
+        Time.Run(async () =>
         {
-            Assert.Equal(0, await _blog.ByTag.CountAsync(_client));
+            Assert.Equal(0, await _blog.ByTag.CountAsync(Client));
             await PutAsync(_blog, new(1, "fig", "ab"), new(2, "figs", "aa"), new(3, "pear", "a"), new(4), new(5));
             await ExpectAsync(_blog.ByTag, TupleRange.All, 1, 2, 3, 1);
             await ExpectAsync(_blog.ByTag, new("a") { From = 2 }, 2, 3);
@@ -55,26 +51,26 @@ public sealed class TableTests
             await ExpectAsync(_blog.BySlug, new() { Before = "g" }, 1, 2);
             await ExpectAsync(_blog.BySlug, new() { StartsWith = "" }, 1, 2, 3);
             await ExpectAsync(_blog.BySlug, new() { StartsWith = "fig", From = "figa" }, 2);
-            Assert.Equal(3, (await _blog.BySlug.GetAsync(_client, new("pear")))?.Id);
-            Assert.Equal(2, await _blog.Posts.CountAsync(_client, new() { From = 4 }));
+            Assert.Equal(3, (await _blog.BySlug.GetAsync(Client, "pear"))?.Id);
+            Assert.Equal(2, await _blog.Posts.CountAsync(Client, new(0) { From = 4 }));
         });
 
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
     public void Duplicate_names_its_index_and_value(bool isPessimistic) =>
-        _time.Run(async () =>
+        Time.Run(async () =>
         {
             await PutAsync(_blog, new Post(1, "fig"));
             Assert.Equal(
                 "the unique index post.slug already has the value (\"fig\")",
                 await InsertAsync(new(2, "fig"))
             );
-            Assert.Equal("table post already has a record with the key (1)", await InsertAsync(new(1, "pear")));
+            Assert.Equal("table post already has a record with the key (0, 1)", await InsertAsync(new(1, "pear")));
 
             async Task<string> InsertAsync(Post post)
             {
-                var insert = _client.RunAsync(
+                var insert = Client.RunAsync(
                     t => _blog.Posts.InsertAsync(t, post),
                     new() { Pessimistic = isPessimistic }
                 );
@@ -86,15 +82,15 @@ public sealed class TableTests
     [InlineData(false)]
     [InlineData(true)]
     public void Query_sees_earlier_writes_of_its_transaction_and_no_later_ones(bool isPessimistic) =>
-        _time.Run(async () =>
+        Time.Run(async () =>
         {
             await PutAsync(_blog, [.. Enumerable.Range(0, 260).Select(id => new Post(id, Tags: "a"))]);
-            _ = new RandomNetwork(_cluster, new Random(1));
-            await using var t = await _client.BeginAsync(new() { Pessimistic = isPessimistic });
+            _ = new RandomNetwork(Cluster, new Random(1));
+            await using var t = await Client.BeginAsync(new() { Pessimistic = isPessimistic });
             var put = _blog.Posts.PutAsync(t, new(0, "fig", "ab"));
             var page = _blog.ByTag.PageAsync(t, new("b"));
-            var get = _blog.Posts.GetAsync(t, new(0));
-            await Task.WhenAll(put, _blog.Posts.DeleteAsync(t, new(0)));
+            var get = _blog.Posts.GetAsync(t, (0, 0));
+            await Task.WhenAll(put, _blog.Posts.DeleteAsync(t, (0, 0)));
             Assert.Equal(("fig", "fig"), ((await page).Items.Single().Slug, (await get)?.Slug));
 
             var seen = new List<int>();
@@ -109,53 +105,53 @@ public sealed class TableTests
 
     [Fact]
     public void Call_that_throws_leaves_nothing() =>
-        _time.Run(async () =>
+        Time.Run(async () =>
         {
-            await _client.RunAsync(t => _blog.Authors.PutAsync(t, new(1)));
+            await Client.RunAsync(t => _blog.Authors.PutAsync(t, new(1)));
             await PutAsync(_blog, [.. Enumerable.Range(1, 9).Select(id => new Post(id, Author: 1))]);
-            var before = await _client.CountAsync(KeyRange.All);
-            var small = await _cluster.ConnectAsync(options => options with { MaxTransactionKeys = 8 });
+            var before = await Client.CountAsync(KeyRange.All);
+            var small = await Cluster.ConnectAsync(options => options with { MaxTransactionKeys = 8 });
             await small.Transactions.RunAsync(async t =>
             {
                 await _blog.Posts.PutAsync(t, new(20, "fig"));
                 await Assert.ThrowsAsync<DuplicateValueException>(() => _blog.Posts.PutAsync(t, new(21, "fig")));
-                await Assert.ThrowsAsync<TxnTooLargeException>(() => _blog.Posts.PutAsync(t, new(22, Tags: "abcd")));
+                await Assert.ThrowsAsync<TxnTooLargeException>(() => _blog.Posts.PutAsync(t, new(22, Tags: "abcdef")));
                 await Assert.ThrowsAsync<ReferenceViolationException>(() =>
                     _blog.Posts.PutAsync(t, new(23, Author: 2))
                 );
                 await Assert.ThrowsAsync<InvalidRequestException>(() =>
                     _blog.Posts.PutAsync(t, new(24, new('x', 9999)))
                 );
-                await Assert.ThrowsAsync<TxnTooLargeException>(() => _blog.Authors.DeleteAsync(t, new(1)));
+                await Assert.ThrowsAsync<TxnTooLargeException>(() => _blog.Authors.DeleteAsync(t, 1));
             });
-            Assert.Equal(before + 3, await _client.CountAsync(KeyRange.All));
+            Assert.Equal(before + 2, await Client.CountAsync(KeyRange.All));
         });
 
     [Fact]
     public void Deletion_is_refused_only_for_children_that_would_remain() =>
-        _time.Run(async () =>
+        Time.Run(async () =>
         {
             var blog = new Blog(onDelete: OnDelete.Refuse);
             await PutAsync(blog, new Post(1));
-            await _client.RunAsync(t =>
+            await Client.RunAsync(t =>
                 Task.WhenAll(
-                    blog.Replies.PutAsync(t, new(1, new(1), To: 1)),
-                    blog.Replies.PutAsync(t, new(2, new(1), To: 1))
+                    blog.Replies.PutAsync(t, new(1, (0, 1), To: 1)),
+                    blog.Replies.PutAsync(t, new(2, (0, 1), To: 1))
                 )
             );
             await Assert.ThrowsAsync<ReferenceViolationException>(() =>
-                _client.RunAsync(t => blog.Replies.DeleteAsync(t, new(1)))
+                Client.RunAsync(t => blog.Replies.DeleteAsync(t, 1))
             );
-            await _client.RunAsync(t => blog.Posts.DeleteAsync(t, new(1)));
+            await Client.RunAsync(t => blog.Posts.DeleteAsync(t, (0, 1)));
             // Only the definitions are left.
-            Assert.Equal(3, await _client.CountAsync(KeyRange.All));
+            Assert.Equal(3, await Client.CountAsync(KeyRange.All));
         });
 
     [Fact]
     public void Calls_send_the_requests_that_hand_written_keys_would() =>
-        _time.Run(async () =>
+        Time.Run(async () =>
         {
-            await _client.RunAsync(t => _blog.Authors.PutAsync(t, new(1)));
+            await Client.RunAsync(t => _blog.Authors.PutAsync(t, new(1)));
             await PutAsync(_blog, new Post(1, "fig", "a"));
             Assert.Equal("Prewrite", await RequestsOfAsync(t => _blog.Posts.InsertAsync(t, new(2, "pear", "ab"))));
             Assert.Equal("Prewrite", await RequestsOfAsync(t => _blog.Authors.PutAsync(t, new(1))));
@@ -163,7 +159,7 @@ public sealed class TableTests
             Assert.Equal(
                 "Get BatchGet Prewrite",
                 await RequestsOfAsync(async t =>
-                    await _blog.Posts.PutAsync(t, (await _blog.BySlug.GetAsync(t, new("fig")))! with { Tags = "b" })
+                    await _blog.Posts.PutAsync(t, (await _blog.BySlug.GetAsync(t, "fig"))! with { Tags = "b" })
                 )
             );
             Assert.Equal(
@@ -174,67 +170,61 @@ public sealed class TableTests
                 "BatchGet Prewrite",
                 await RequestsOfAsync(t => _blog.Posts.PutAsync(t, new(3, "x", Author: 1)))
             );
-
-            async Task<string> RequestsOfAsync(Func<ITransaction, Task> body)
-            {
-                _cluster.KvRequests.Clear();
-                await _client.RunAsync(body);
-                return string.Join(' ', _cluster.KvRequests.Select(sent => sent.Request.Descriptor.Name))
-                    .Replace("Request", "");
-            }
         });
 
     [Fact]
     public void Build_reports_duplicates_resumes_and_fences_old_programs_until_the_drop() =>
-        _time.Run(async () =>
+        Time.Run(async () =>
         {
             await PutAsync(_old, [.. Enumerable.Range(0, 600).Select(id => new Post(id, $"s{id % 599}"))]);
-            await Assert.ThrowsAsync<IndexNotReadyException>(() => _blog.BySlug.CountAsync(_client));
-            var failure = await Assert.ThrowsAsync<IndexBuildException>(() => _blog.BySlug.BuildAsync(_client));
-            Assert.Contains("records (0) and (599) both have the value (\"s0\")", failure.Message);
+            await Assert.ThrowsAsync<IndexNotReadyException>(() => _blog.BySlug.CountAsync(Client));
+            var failure = await Assert.ThrowsAsync<IndexBuildException>(() => _blog.BySlug.BuildAsync(Client));
+            Assert.Contains("records (0, 0) and (0, 599) both have the value (\"s0\")", failure.Message);
             var fence = await Assert.ThrowsAsync<TableDefinitionException>(() => PutAsync(_old, new Post(1)));
             Assert.Contains("doesn't declare the index slug", fence.Message);
 
-            await _client.RunAsync(t => _blog.Posts.DeleteAsync(t, failure.Report.Violations.Single().Key));
-            Assert.InRange((await _blog.BySlug.BuildAsync(_client)).Records, 1, 100);
-            Assert.Equal(599, await _blog.BySlug.CountAsync(_client));
+            await Client.RunAsync(t =>
+                _blog.Posts.DeleteAsync(t, (0, failure.Report.Violations.Single().Key.Get<int>(1)))
+            );
+            Assert.InRange((await _blog.BySlug.BuildAsync(Client)).Records, 1, 100);
+            Assert.Equal(599, await _blog.BySlug.CountAsync(Client));
 
-            Assert.True(await _old.Posts.DropIndexAsync(_client, "slug"));
-            Assert.False(await _old.Posts.DropIndexAsync(_client, "slug"));
-            Assert.Equal(0, await _client.CountAsync(KeyRange.Prefix(new TupleKey("table:post", "by:slug"))));
+            Assert.True(await _old.Posts.DropIndexAsync(Client, "slug"));
+            Assert.False(await _old.Posts.DropIndexAsync(Client, "slug"));
+            Assert.Equal(0, await Client.CountAsync(KeyRange.Prefix(new TupleKey("table:post", "by:slug"))));
             await PutAsync(_old, new Post(1));
             await Assert.ThrowsAsync<TableDefinitionException>(() =>
-                _client.RunAsync(t => _old.Posts.DeleteAsync(t, new(1)))
+                Client.RunAsync(t => _old.Posts.DeleteAsync(t, (0, 1)))
             );
-            await _old.Posts.DropIndexAsync(_client, "reply.post");
-            await _client.RunAsync(t => _old.Posts.DeleteAsync(t, new(1)));
+            await _old.Posts.DropIndexAsync(Client, "reply.post");
+            await Client.RunAsync(t => _old.Posts.DeleteAsync(t, (0, 1)));
         });
 
     [Fact]
     public void Long_transaction_commits_unless_the_definition_has_changed() =>
-        _time.Run(async () =>
+        Time.Run(async () =>
         {
-            await using var first = await _client.BeginAsync();
-            await using var second = await _client.BeginAsync();
+            await using var first = await Client.BeginAsync();
+            await using var second = await Client.BeginAsync();
             await _old.Posts.PutAsync(first, new(1, Tags: "a"));
             await _old.Posts.PutAsync(second, new(2, Tags: "a"));
-            await Task.Delay(TimeSpan.FromSeconds(30), _time);
+            await Task.Delay(TimeSpan.FromSeconds(30), Time);
             await first.CommitAsync();
-            await _blog.ByTag.BuildAsync(_client);
+            await _blog.ByTag.BuildAsync(Client);
             await Assert.ThrowsAsync<TxnRetryableException>(() => second.CommitAsync());
         });
 
     [Fact]
     public void Prewrite_that_arrives_after_a_build_does_not_commit() =>
-        _time.Run(async () =>
+        Time.Run(async () =>
         {
             await PutAsync(_old, new Post(1));
-            _cluster.OnKv = async (_, request, _, _) =>
+            Cluster.OnKv = async (_, request, _, _) =>
             {
                 if (request is not PrewriteRequest)
                     return null;
-                _cluster.OnKv = null;
-                await _blog.ByTag.BuildAsync(_client, null, CancellationToken.None);
+                Cluster.OnKv = null;
+                await _blog.ByTag.BuildAsync(Client, null, CancellationToken.None);
                 return null;
             };
             await Assert.ThrowsAsync<TableDefinitionException>(() => PutAsync(_old, new Post(2, Tags: "a")));
@@ -242,74 +232,77 @@ public sealed class TableTests
 
     [Fact]
     public void Verification_repairs_the_entries_of_a_changed_function() =>
-        _time.Run(async () =>
+        Time.Run(async () =>
         {
-            _old.Posts.UniqueIndex("slug", post => new(post.Slug));
+            _old.Posts.UniqueIndex("slug", post => post.Slug);
             await PutAsync(_old, new(1, "Fig"), new(2, "pear"), new(3, "Pear"));
             var posts = new OldBlog().Posts;
-            var lower = posts.UniqueIndex("slug", post => new(post.Slug!.ToLowerInvariant()));
+            var lower = posts.UniqueIndex("slug", post => post.Slug!.ToLowerInvariant());
+            var mismatch = await Assert.ThrowsAsync<UnreadableValueException>(() => lower.PageAsync(Client));
+            Assert.Contains("doesn't match record (0, 1)", mismatch.Message);
+            Assert.Contains("VerifyAsync with repair", mismatch.Message);
             const string Found = "3 records, 1 missing and 2 stale entries, 1 violations";
-            Assert.Equal(Found, $"{await lower.VerifyAsync(_client)}");
-            var failure = await Assert.ThrowsAsync<IndexBuildException>(() => lower.VerifyAsync(_client, repair: true));
+            Assert.Equal(Found, $"{await lower.VerifyAsync(Client)}");
+            var failure = await Assert.ThrowsAsync<IndexBuildException>(() => lower.VerifyAsync(Client, repair: true));
             Assert.Equal(Found, $"{failure.Report}");
             Assert.Contains("repeat this call", failure.Message);
 
             // The duplicate takes the other record's entry with it.
-            await _client.RunAsync(t => posts.DeleteAsync(t, new(3)));
-            Assert.Equal(1, (await lower.VerifyAsync(_client, repair: true)).MissingEntries);
+            await Client.RunAsync(t => posts.DeleteAsync(t, (0, 3)));
+            Assert.Equal(1, (await lower.VerifyAsync(Client, repair: true)).MissingEntries);
             await ExpectAsync(lower, TupleRange.All, 1, 2);
         });
 
     [Fact]
     public void Record_that_stops_a_build_can_be_corrected_or_deleted() =>
-        _time.Run(async () =>
+        Time.Run(async () =>
         {
             await PutAsync(_old, new(1), new(2), new(3, "Pear"));
             var newer = new OldBlog();
-            var lower = newer.Posts.Index("slug", post => new(post.Slug!.ToLowerInvariant()));
-            var failure = await Assert.ThrowsAsync<InvalidOperationException>(() => lower.BuildAsync(_client));
-            Assert.Contains("index post.slug fails for record (1)", failure.Message);
+            var lower = newer.Posts.Index("slug", post => post.Slug!.ToLowerInvariant());
+            var failure = await Assert.ThrowsAsync<InvalidOperationException>(() => lower.BuildAsync(Client));
+            Assert.Contains("index post.slug fails for record (0, 1)", failure.Message);
 
             await PutAsync(newer, new Post(1, "Fig"));
-            await _client.RunAsync(t => newer.Posts.DeleteAsync(t, new(2)));
-            await lower.BuildAsync(_client);
+            await Client.RunAsync(t => newer.Posts.DeleteAsync(t, (0, 2)));
+            await lower.BuildAsync(Client);
             await ExpectAsync(lower, TupleRange.All, 1, 3);
         });
 
     [Fact]
     public void Older_class_with_extension_data_keeps_the_members_of_a_newer_one() =>
-        _time.Run(async () =>
+        Time.Run(async () =>
         {
             var post = new Post(1, "fig", "ab", Tenant: 3);
             await PutAsync(_old, post);
-            var older = new TikvTable<OlderPost>("post", p => new(p.Id));
-            await _client.RunAsync(async t =>
-                await older.PutAsync(t, (await older.GetAsync(t, new(1)))! with { Slug = "pear" })
+            var older = new TikvTable<OlderPost, (int, int)>("post", p => (p.Tenant, p.Id));
+            await Client.RunAsync(async t =>
+                await older.PutAsync(t, (await older.GetAsync(t, (3, 1)))! with { Slug = "pear" })
             );
-            Assert.Equal(post with { Slug = "pear" }, await _old.Posts.GetAsync(_client, new(1)));
+            Assert.Equal(post with { Slug = "pear" }, await _old.Posts.GetAsync(Client, (3, 1)));
         });
 
     [Fact]
     public void Popular_parent_is_deleted_while_children_keep_coming() =>
-        _time.Run(async () =>
+        Time.Run(async () =>
         {
             await PutAsync(_blog, new Post(1));
-            _ = new RandomNetwork(_cluster, new Random(1));
-            var others = (await _cluster.ConnectAsync()).Transactions;
+            _ = new RandomNetwork(Cluster, new Random(1));
+            var others = (await Cluster.ConnectAsync()).Transactions;
             var replies = 0;
             var callers = Enumerable
                 .Range(0, 4)
                 .Select(_ => Assert.ThrowsAsync<ReferenceViolationException>(ReplyAsync))
                 .ToList();
-            await Task.Delay(TimeSpan.FromMilliseconds(300), _time);
-            await _client.RunAsync(t => _blog.Posts.DeleteAsync(t, new(1)));
+            await Task.Delay(TimeSpan.FromMilliseconds(300), Time);
+            await Client.RunAsync(t => _blog.Posts.DeleteAsync(t, (0, 1)));
             await Task.WhenAll(callers);
-            Assert.Equal(0, await _blog.Replies.CountAsync(_client));
+            Assert.Equal(0, await _blog.Replies.CountAsync(Client));
 
             async Task ReplyAsync()
             {
                 while (true)
-                    await others.RunAsync(t => _blog.Replies.InsertAsync(t, new(++replies, new(1))));
+                    await others.RunAsync(t => _blog.Replies.InsertAsync(t, new(++replies, (0, 1))));
             }
         });
 
@@ -318,68 +311,68 @@ public sealed class TableTests
     [InlineData(false, 1)]
     [InlineData(true, -1)]
     public void Writers_of_a_popular_record_queue_for_it(bool isUnique, int step) =>
-        _time.Run(async () =>
+        Time.Run(async () =>
         {
             const int callers = 64;
             var posts = _old.Posts;
-            Func<Post, TupleKey> value = post => new(post.Author);
+            Func<Post, int?> value = post => post.Author;
             var index = isUnique ? posts.UniqueIndex("author", value) : posts.Index("author", value);
             await PutAsync(_old, new Post(1, Author: 0));
-            _ = new RandomNetwork(_cluster, new Random(1));
+            _ = new RandomNetwork(Cluster, new Random(1));
             var attempts = 0;
             await Task.WhenAll(Enumerable.Range(0, callers).Select(_ => CallAsync()));
-            Assert.Equal(1, await index.CountAsync(_client, new(4 * callers * step)));
+            Assert.Equal(1, await index.CountAsync(Client, new(4 * callers * step)));
             Assert.InRange(attempts / (4.0 * callers), 1, 2.5);
 
             async Task CallAsync()
             {
                 for (var i = 0; i < 4; i++)
-                    await _client.RunAsync(UpdateAsync);
+                    await Client.RunAsync(UpdateAsync);
             }
 
             async Task UpdateAsync(ITransaction transaction)
             {
                 attempts++;
-                var post = await posts.GetAsync(transaction, new(1));
+                var post = await posts.GetAsync(transaction, (0, 1));
                 await posts.PutAsync(transaction, post! with { Author = post.Author + step });
             }
         });
 
     [Fact]
     public void Mistakes_in_a_declaration_are_refused() =>
-        _time.Run(async () =>
+        Time.Run(async () =>
         {
             var partitioned = new Blog(isPartitioned: true);
-            await Assert.ThrowsAsync<InvalidRequestException>(() => partitioned.Posts.GetAsync(_client, new(1)));
+            await Assert.ThrowsAsync<InvalidRequestException>(() => partitioned.BySlug.GetAsync(Client, "fig"));
             await PutAsync(_blog, new Post(1));
-            Assert.Throws<InvalidOperationException>(() => _blog.Authors.Index("late", author => new(author.Id)));
+            Assert.Throws<InvalidOperationException>(() => _blog.Authors.Index("late", author => author.Id));
             await Assert.ThrowsAsync<TableDefinitionException>(() => PutAsync(partitioned, new Post(1)));
-            await Assert.ThrowsAsync<TableDefinitionException>(() => partitioned.Posts.CountAsync(_client, new(0)));
-            var notUnique = _old.Posts.Index("slug", post => new(post.Slug));
-            await Assert.ThrowsAsync<TableDefinitionException>(() => notUnique.CountAsync(_client));
+            await Assert.ThrowsAsync<TableDefinitionException>(() => partitioned.Posts.CountAsync(Client, new(0)));
+            var notUnique = _old.Posts.Index("slug", post => post.Slug);
+            await Assert.ThrowsAsync<TableDefinitionException>(() => notUnique.CountAsync(Client));
             var unstable = new OldBlog();
-            unstable.Posts.Index("random", _ => new(Guid.NewGuid()));
+            unstable.Posts.Index("random", _ => Guid.NewGuid());
             await Assert.ThrowsAsync<InvalidOperationException>(() => PutAsync(unstable, new Post(1)));
         });
 
     private Task PutAsync(OldBlog program, params Post[] posts) =>
-        _client.RunAsync(transaction => Task.WhenAll(posts.Select(post => program.Posts.PutAsync(transaction, post))));
+        Client.RunAsync(transaction => Task.WhenAll(posts.Select(post => program.Posts.PutAsync(transaction, post))));
 
     private async Task ExpectAsync(TikvIndex<Post> index, TupleRange range, params int[] ids)
     {
-        Assert.Equal(ids, await index.ScanAsync(_client, range).Select(post => post.Id).ToArrayAsync());
-        Assert.Equal(ids.Length, await index.CountAsync(_client, range));
+        Assert.Equal(ids, await index.ScanAsync(Client, range).Select(post => post.Id).ToArrayAsync());
+        Assert.Equal(ids.Length, await index.CountAsync(Client, range));
         var backwards = new List<int>();
         string? token = null;
         do
         {
-            (var posts, token) = await index.PageAsync(_client, range, token, new() { Limit = 2, Reverse = true });
+            (var posts, token) = await index.PageAsync(Client, range, token, new() { Limit = 2, Reverse = true });
             backwards.AddRange(posts.Select(post => post.Id));
         } while (token is not null);
         Assert.Equal(ids.Reverse(), backwards);
     }
 
-    private sealed record OlderPost(int Id, string Slug)
+    private sealed record OlderPost(int Id, string Slug, int Tenant)
     {
         [JsonExtensionData]
         public Dictionary<string, JsonElement>? Unknown { get; init; }

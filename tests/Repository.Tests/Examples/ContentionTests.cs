@@ -20,9 +20,9 @@ public sealed class ContentionTests(SharedPlayground cluster, ITestOutputHelper 
     private static readonly TransactionOptions _serializable = new() { Isolation = TransactionIsolation.Serializable };
     private static readonly TransactionOptions _strictest = _serializable with { Pessimistic = true };
 
-    private static readonly TikvTable<Score> _scores = new("score", score => score.Item);
-    private static readonly TikvIndex<Score> _ranking = _scores.Index("points", score => new(score.Points));
-    private static readonly TikvTable<Vote> _votes = new("vote", vote => new(vote.Id));
+    private static readonly TikvTable<Score, Guid> _scores = new("score", score => score.Item);
+    private static readonly TikvIndex<Score> _ranking = _scores.Index("points", score => score.Points);
+    private static readonly TikvTable<Vote, Guid> _votes = new("vote", vote => vote.Id);
     private static readonly TikvIndex<Vote> _votesOf = _votes.Reference(
         "score",
         _scores,
@@ -62,6 +62,8 @@ public sealed class ContentionTests(SharedPlayground cluster, ITestOutputHelper 
 
     private static int Calls => Callers * _callsEach;
 
+    private Guid ItemId => _item.Get<Guid>(1);
+
     public Task InitializeAsync() => Task.CompletedTask;
 
     public async Task DisposeAsync()
@@ -86,27 +88,27 @@ public sealed class ContentionTests(SharedPlayground cluster, ITestOutputHelper 
     public async Task Parent_is_deleted_beside_those_who_add_children()
     {
         var reader = _clients[0].Transactions;
-        await reader.RunAsync(transaction => _scores.PutAsync(transaction, new Score(_item, -1)));
+        await reader.RunAsync(transaction => _scores.PutAsync(transaction, new Score(ItemId, -1)));
         var callers = Enumerable
             .Range(0, Callers)
             .Select(i => Assert.ThrowsAsync<ReferenceViolationException>(() => AddAsync(i)))
             .ToList();
-        await Eventually.TrueAsync(async () => await _votesOf.CountAsync(reader, _item) > Callers, "votes exist");
+        await Eventually.TrueAsync(async () => await _votesOf.CountAsync(reader, new(ItemId)) > Callers, "votes exist");
         await RunAsync(0, _optimistic, async transaction =>
         {
-            await _scores.DeleteAsync(transaction, _item);
+            await _scores.DeleteAsync(transaction, ItemId);
             return 0;
         });
         await Task.WhenAll(callers);
         Assert.InRange(_attempts, 1, 40);
-        Assert.False(await _votes.ScanAsync(reader).AnyAsync(vote => vote.Item == _item));
+        Assert.False(await _votes.ScanAsync(reader).AnyAsync(vote => vote.Item == ItemId));
         Assert.Equal(0, await _ranking.CountAsync(reader, new(-1)));
 
         async Task AddAsync(int caller)
         {
             while (true)
                 await _clients[caller % 2]
-                    .Transactions.RunAsync(t => _votes.InsertAsync(t, new(Guid.NewGuid(), _item)));
+                    .Transactions.RunAsync(t => _votes.InsertAsync(t, new(Guid.NewGuid(), ItemId)));
         }
     }
 
@@ -197,9 +199,10 @@ public sealed class ContentionTests(SharedPlayground cluster, ITestOutputHelper 
 
     private static async Task<long> VoteAsync(ITransaction transaction, TupleKey item)
     {
-        var before = (await _scores.GetAsync(transaction, item))?.Points ?? 0;
-        await _scores.PutAsync(transaction, new Score(item, before + 1));
-        await _votes.InsertAsync(transaction, new Vote(Guid.NewGuid(), item));
+        var id = item.Get<Guid>(1);
+        var before = (await _scores.GetAsync(transaction, id))?.Points ?? 0;
+        await _scores.PutAsync(transaction, new Score(id, before + 1));
+        await _votes.InsertAsync(transaction, new Vote(Guid.NewGuid(), id));
         return before;
     }
 
@@ -279,7 +282,7 @@ public sealed class ContentionTests(SharedPlayground cluster, ITestOutputHelper 
         }
     }
 
-    private sealed record Score(TupleKey Item, long Points);
+    private sealed record Score(Guid Item, long Points);
 
-    private sealed record Vote(Guid Id, TupleKey Item);
+    private sealed record Vote(Guid Id, Guid Item);
 }

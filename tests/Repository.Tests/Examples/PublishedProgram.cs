@@ -106,12 +106,18 @@ internal static class PublishedProgram
 
     private static async Task UseTablesAsync(ITransactionClient transactions)
     {
-        var before = new TikvTable<Product>("product", product => new(product.Name));
+        var before = new TikvTable<Product, string>("product", product => product.Name);
         await transactions.RunAsync(transaction => before.InsertAsync(transaction, new Product("Fig", Cents: 90)));
-        var after = new TikvTable<Product>("product", product => new(product.Name));
-        var byPrice = after.UniqueIndex("price", product => new(product.Cents));
+        var after = new TikvTable<Offer, string>("product", offer => offer.Title);
+        after
+            .Migration(1)
+            .Rename("name", "title")
+            .Add("day", _ => DayOfWeek.Friday)
+            .Convert<int, long>("cents", n => n);
+        var byPrice = after.UniqueIndex("price", offer => (offer.Day, Descending.Of(offer.Cents)));
+        await after.MigrateAsync(transactions);
         await byPrice.BuildAsync(transactions);
-        Console.WriteLine($"table: {await byPrice.GetAsync(transactions, new(90))}");
+        Console.WriteLine($"table: {await byPrice.GetAsync(transactions, (DayOfWeek.Friday, new(90)))}");
     }
 
     private static async Task UseTuplesAsync(ITransactionClient transactions)
@@ -136,6 +142,9 @@ internal static class PublishedProgram
 
 internal sealed record Product(string Name, int Cents);
 
+internal sealed record Offer(string Title, long Cents, DayOfWeek Day);
+
+[JsonSerializable(typeof(Offer))]
 // begin
 [JsonSerializable(typeof(Product))]
 [JsonSerializable(typeof(long))]

@@ -67,6 +67,7 @@ public class ReadmeTests(SharedPlayground cluster)
         await using var client = new TikvClient(cluster.Endpoint);
         await TablesExample.RunAsync(client, console);
         Assert.Equal("(1): goodbye\n", console.ToString());
+        await TablesExample.MigrateAsync(client, TextWriter.Null);
     }
 
     [Fact]

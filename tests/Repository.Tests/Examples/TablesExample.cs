@@ -2,7 +2,7 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Repository.Tests.Examples;
 
-/// <summary>The examples of tables in docs/coding/dotnet.md and docs/coding/tables.md. ReadmeTests runs them.</summary>
+/// <summary>The examples of tables in docs/coding. ReadmeTests runs them.</summary>
 internal static class TablesExample
 {
     // begin
@@ -12,18 +12,52 @@ internal static class TablesExample
 
     public static class Blog
     {
-        public static readonly TikvTable<Author> Authors = new("author", a => new(a.Name));
-        public static readonly TikvTable<Article> Articles = new("article", a => new(a.Id));
-        public static readonly TikvUniqueIndex<Article> BySlug = Articles.UniqueIndex("slug", a => new(a.Slug));
-        public static readonly TikvIndex<Article> ByTag = Articles.Index("tag", a =>
-            a.Tags.Select(tag => new TupleKey(tag, a.Created))
+        public static readonly TikvTable<Author, string> Authors = new("author", a => a.Name);
+        public static readonly TikvTable<Article, int> Articles = new("article", a => a.Id);
+        public static readonly TikvUniqueIndex<Article, string> BySlug = Articles.UniqueIndex("slug", a => a.Slug);
+        public static readonly TikvIndex<Article> ByTag = Articles.MultiIndex("tag", a =>
+            a.Tags.Select(tag => (tag, a.Created))
         );
         public static readonly TikvIndex<Article> ByAuthor = Articles.Reference(
             "author",
             Authors,
-            a => new(a.Author),
+            a => a.Author,
             OnDelete.Cascade
         );
+    }
+
+    // end
+
+    // begin
+    public readonly record struct OrderId(Guid Value);
+
+    public record Order(OrderId Id, string Status, decimal Total, DateTime Created);
+
+    public static class Shop
+    {
+        public static readonly TikvTable<Order, Guid> Orders = new("order", o => o.Id.Value);
+        public static readonly TikvIndex<Order> ByTotal = Orders.Index("total", o => o.Total);
+        public static readonly TikvIndex<Order> ByStatus = Orders.Index("status", o =>
+            (o.Status, Descending.Of(o.Created))
+        );
+    }
+
+    // end
+
+    // begin
+    public record Product(int Id, string Title, string Sku)
+    {
+        public required string Currency { get; init; }
+    }
+
+    public static class Catalog
+    {
+        public static readonly TikvTable<Product, int> Products = new("product", p => p.Id);
+        public static readonly TableMigration First = Products
+            .Migration(1)
+            .Rename("name", "title")
+            .Add("currency", _ => "EUR")
+            .Convert<int, string>("sku", sku => $"{sku}", back: int.Parse);
     }
 
     // end
@@ -37,7 +71,7 @@ internal static class TablesExample
             await Blog.Articles.InsertAsync(txn, new Article(1, "ada", "hello", ["dragons"], DateTime.UtcNow));
         });
 
-        Article? hello = await Blog.BySlug.GetAsync(client.Transactions, new("hello"));
+        Article? hello = await Blog.BySlug.GetAsync(client.Transactions, "hello");
         // end
         // begin
         using var snapshot = await client.Transactions.SnapshotAsync();
@@ -50,18 +84,24 @@ internal static class TablesExample
         // begin
         await client.Transactions.RunAsync(async txn =>
         {
-            if (await Blog.Articles.GetAsync(txn, new(1)) is { } article)
+            if (await Blog.Articles.GetAsync(txn, 1) is { } article)
                 await Blog.Articles.PutAsync(txn, article with { Slug = "goodbye" });
         });
         // end
         // begin
-        var drafts = new TikvTable<Article>("draft", a => new(a.Id), partition: a => a.Author);
-        var draftBySlug = drafts.UniqueIndex("slug", a => new(a.Slug));
-        await client.Transactions.RunAsync(txn => drafts.PutAsync(txn, new(2, "ada", "soon", [], DateTime.UtcNow)));
-        var draft = await draftBySlug.GetAsync(client.Transactions, new("ada", "soon"));
+        if (await Blog.Articles.GetVersionedAsync(client.Transactions, 1) is var (shown, version))
+            await client.Transactions.RunAsync(txn =>
+                Blog.Articles.ReplaceAsync(txn, shown with { Tags = [] }, version)
+            );
         // end
         // begin
-        await Blog.ByTag.BuildAsync(client.Transactions, new Progress<IndexReport>(console.WriteLine));
+        var drafts = new TikvTable<Article, (string, int)>("draft", a => (a.Author, a.Id), isPartitioned: true);
+        var draftBySlug = drafts.UniqueIndex("slug", a => a.Slug);
+        await client.Transactions.RunAsync(txn => drafts.PutAsync(txn, new(2, "ada", "soon", [], DateTime.UtcNow)));
+        var draft = await draftBySlug.In("ada").GetAsync(client.Transactions, "soon");
+        // end
+        // begin
+        await Blog.ByTag.BuildAsync(client.Transactions, new Progress<TableReport>(console.WriteLine));
         // end
         // begin
         await foreach (var update in Blog.Articles.WatchAsync(client, options: new() { CurrentValues = true }))
@@ -74,11 +114,29 @@ internal static class TablesExample
         // end
 
         var since = new WatchOptions { From = WatchCursor.At(snapshot.Timestamp), PreviousValues = true };
-        await client.Transactions.RunAsync(txn => drafts.DeleteAsync(txn, drafts.KeyOf(draft!)));
+        await client.Transactions.RunAsync(txn => drafts.DeleteAsync(txn, (draft!.Author, draft.Id)));
         var changes = await drafts.WatchAsync(client, null, since).SelectMany(u => u.Changes).Take(2).ToListAsync();
         Assert.Equal(
             ["(\"ada\", 2)  > 2", "(\"ada\", 2) 2 > "],
             changes.Select(c => $"{c.Key} {c.Previous?.Id} > {c.Record?.Id}")
         );
+
+        var order = new Order(new(Guid.NewGuid()), "open", 9.99m, DateTime.UtcNow);
+        await client.Transactions.RunAsync(txn => Shop.Orders.InsertAsync(txn, order));
+        Assert.Equal(order, await Shop.ByTotal.ScanAsync(client.Transactions, new() { Before = 10 }).SingleAsync());
+        Assert.Equal(order, await Shop.ByStatus.ScanAsync(client.Transactions, new("open")).SingleAsync());
     }
+
+    public static async Task MigrateAsync(ITikvClient client, TextWriter console)
+    {
+        var older = new TikvTable<OldProduct, int>("product", p => p.Id);
+        await client.Transactions.RunAsync(txn => older.InsertAsync(txn, new(1, "Fig", 42)));
+        // begin
+        await Catalog.Products.MigrateAsync(client.Transactions);
+        await Catalog.Products.RewriteAsync(client.Transactions, new Progress<TableReport>(console.WriteLine));
+        // end
+        Assert.Equal(new(1, "Fig", "42") { Currency = "EUR" }, await Catalog.Products.GetAsync(client.Transactions, 1));
+    }
+
+    private sealed record OldProduct(int Id, string Name, int Sku);
 }

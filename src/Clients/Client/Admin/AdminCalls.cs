@@ -38,7 +38,9 @@ internal static class AdminCalls
     )
         where T : class, IPdResponse
     {
-        var call = await connection.StartAsync(what, RetrySafety.IdempotentWrite, cancellationToken).ConfigureAwait(false);
+        var call = await connection
+            .StartAsync(what, RetrySafety.IdempotentWrite, cancellationToken)
+            .ConfigureAwait(false);
         return await connection.Pd.ChangeAsync<T>(call, build).ConfigureAwait(false);
     }
 

@@ -31,10 +31,7 @@ internal sealed class MonitoringApi(ClusterConnection connection)
         var options = connection.Environment.Options;
         using var connector = new GrpcConnector(options);
         using var node = new GrpcConnection(connector, address);
-        return await node
-            .PingAsync(options.SlowAttemptTimeout)
-            .WaitAsync(cancellationToken)
-            .ConfigureAwait(false);
+        return await node.PingAsync(options.SlowAttemptTimeout).WaitAsync(cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Returns the load or size of key ranges over time.</summary>

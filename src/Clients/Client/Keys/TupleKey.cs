@@ -13,7 +13,7 @@ namespace TiKvActors.Client;
 /// <para>
 /// A part is null, a byte array, a string, another tuple, an integer of any type, a <see cref="float"/>, a
 /// <see cref="double"/>, a <see cref="bool"/> or a <see cref="Guid"/>. Parts of different kinds sort in this order, and
-/// strings by their UTF-8 bytes. Enums, dates and times are stored as integers: see <see cref="TuplePart"/>.
+/// strings by their UTF-8 bytes. Enums, decimals, dates and times are integers: see <see cref="TuplePart"/>.
 /// </para>
 /// </summary>
 [DataContract]
@@ -56,8 +56,8 @@ public readonly record struct TupleKey
     public TupleKey Append(params TuplePart?[]? parts) => new(bytes: (byte[])[.. _bytes.Span, .. Encode(parts)]);
 
     /// <summary>
-    /// Returns a part. An integer can be read as any integer type in which it fits, or as an enum, date or time. Times
-    /// are returned in UTC.
+    /// Returns a part. An integer can be read as any integer type in which it fits, or as an enum, decimal, date or
+    /// time. Times are returned in UTC.
     /// </summary>
     /// <param name="index">The position of the part: 0 is the first, and ^1 the last.</param>
     /// <exception cref="ArgumentOutOfRangeException">There is no such part, or it is no valid date or time.</exception>
@@ -90,5 +90,5 @@ public readonly record struct TupleKey
 
     /// <param name="parts">Null if the only argument was the literal null.</param>
     private static byte[] Encode(TuplePart?[]? parts) =>
-        TupleEncoding.Encode(parts is null ? [null] : [.. parts.Select(part => part?.Value)]);
+        TupleEncoding.Encode(parts is null ? [null] : [.. parts.Select(part => TuplePart.ToStored(part?.Source))]);
 }

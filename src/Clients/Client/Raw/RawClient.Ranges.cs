@@ -34,7 +34,9 @@ internal sealed partial class RawClient
         {
             var total = new RawChecksum();
             var operation = new CallDescription($"checksum of range {Describe(start, end)}");
-            var call = await connection.StartAsync(operation, RetrySafety.Read, cancellationToken).ConfigureAwait(false);
+            var call = await connection
+                .StartAsync(operation, RetrySafety.Read, cancellationToken)
+                .ConfigureAwait(false);
             await ForEachRegionAsync<RawChecksumResponse>(
                     call,
                     start,

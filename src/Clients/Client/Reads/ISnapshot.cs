@@ -13,7 +13,7 @@ namespace TiKvActors.Client;
 /// <see cref="LockTimeoutException"/> if the transaction for which it waits does not finish in time.
 /// </para>
 /// </summary>
-public interface ISnapshot : IKeyReader, IDisposable
+public interface ISnapshot : ITransactionalReader, IDisposable
 {
     /// <summary>
     /// The timestamp to which the snapshot belongs, from PD. 2^64-1 for reads that return the latest committed values.

@@ -41,23 +41,27 @@ public sealed class JsonTikvSerializer : ITikvSerializer
     /// <exception cref="NotSupportedException">
     /// The value would not come back as it is, or the context lacks its type.
     /// </exception>
-    public byte[] Serialize<T>(T value)
-    {
-        var contract = TypeInfo<T>();
-        var json = Write(value, contract);
-        if (value is null)
-            return json;
-        if (typeof(T) == typeof(object) && _options.TryGetTypeInfo(value.GetType(), out var actual))
-            RoundTripCheck.Run(value, json, actual);
-        else if (contract.Kind != JsonTypeInfoKind.None || value is string)
-            RoundTripCheck.Run(value, json, contract);
-        return json;
-    }
+    public byte[] Serialize<T>(T value) => Serialize(value, out _);
 
     /// <inheritdoc/>
     /// <exception cref="JsonException">The bytes are not JSON of this type.</exception>
     /// <exception cref="NotSupportedException">JSON cannot represent the type, or the context lacks it.</exception>
     public T? Deserialize<T>(ReadOnlySpan<byte> bytes) => JsonSerializer.Deserialize(bytes, TypeInfo<T>());
+
+    /// <param name="copy">What a read of the JSON returns; null if the check didn't need one.</param>
+    internal byte[] Serialize<T>(T value, out object? copy)
+    {
+        var contract = TypeInfo<T>();
+        var json = Write(value, contract);
+        copy = null;
+        if (value is null)
+            return json;
+        if (typeof(T) == typeof(object) && _options.TryGetTypeInfo(value.GetType(), out var actual))
+            RoundTripCheck.Run(value, json, actual);
+        else if (contract.Kind != JsonTypeInfoKind.None || value is string)
+            copy = RoundTripCheck.Run(value, json, contract);
+        return json;
+    }
 
     private static byte[] Write<T>(T value, JsonTypeInfo<T> contract)
     {
@@ -76,7 +80,7 @@ public sealed class JsonTikvSerializer : ITikvSerializer
         }
     }
 
-    private JsonTypeInfo<T> TypeInfo<T>() =>
+    internal JsonTypeInfo<T> TypeInfo<T>() =>
         _options.TryGetTypeInfo(typeof(T), out var info)
             ? (JsonTypeInfo<T>)info
             : throw new NotSupportedException(
@@ -109,12 +113,9 @@ public sealed class JsonTikvSerializer : ITikvSerializer
         var type = contract.Type;
         if (type.IsAbstract || type.Assembly == typeof(JsonTikvSerializer).Assembly)
             return;
-        var handling = contract.PreferredPropertyObjectCreationHandling
-            ?? contract.Options.PreferredObjectCreationHandling;
         foreach (var property in contract.Properties.Where(p => p.Get is not null && !TypeFields.IsStored(p)))
         {
-            var isMutable = !property.PropertyType.IsValueType && property.PropertyType != typeof(string);
-            if (isMutable && (property.ObjectCreationHandling ?? handling) == JsonObjectCreationHandling.Populate)
+            if (TypeFields.IsPopulated(property, contract))
                 continue;
             throw new NotSupportedException(
                 $"{type.Name}.{TypeFields.NameOf(property)} cannot be read without reflection: "

@@ -26,13 +26,15 @@ internal sealed class RoundTripCheck(JsonSerializerOptions options)
 
     private readonly HashSet<object> _visited = new(ReferenceEqualityComparer.Instance);
 
+    /// <returns>The copy.</returns>
     /// <exception cref="NotSupportedException">The value would come back different, or not at all.</exception>
-    public static void Run(object value, byte[] json, JsonTypeInfo contract)
+    public static object? Run(object value, byte[] json, JsonTypeInfo contract)
     {
+        object? copy;
         Difference? difference;
         try
         {
-            var copy = JsonSerializer.Deserialize(json, contract);
+            copy = JsonSerializer.Deserialize(json, contract);
             difference = new RoundTripCheck(contract.Options).Compare(value, copy, contract);
         }
         catch (Exception e) when (e is not OutOfMemoryException)
@@ -49,6 +51,7 @@ internal sealed class RoundTripCheck(JsonSerializerOptions options)
             throw new NotSupportedException(
                 $"{contract.Type.Name}{difference.Path} cannot be stored: {difference.Reason}"
             );
+        return copy;
     }
 
     public static string NeedsConverter(Type type) =>
@@ -220,12 +223,7 @@ internal sealed class RoundTripCheck(JsonSerializerOptions options)
         return copy.MoveNext() ? new(Changed) : null;
     }
 
-    private JsonTypeInfo ContractOf(Type type)
-    {
-        var contract = options.GetTypeInfo(type);
-        var isBuiltInNullable = contract.ElementType is not null && Nullable.GetUnderlyingType(type) is not null;
-        return isBuiltInNullable ? options.GetTypeInfo(contract.ElementType!) : contract;
-    }
+    private JsonTypeInfo ContractOf(Type type) => TypeFields.ContractOf(type, options);
 
     private Members MembersOf(Type type, JsonTypeInfo? contract)
     {

@@ -21,6 +21,22 @@ internal static class TypeFields
     public static bool IsStored(JsonPropertyInfo property) =>
         property.Get is not null && (property.Set is not null || property.AssociatedParameter is not null);
 
+    /// <summary>Returns whether a read fills the object that a property has already.</summary>
+    public static bool IsPopulated(JsonPropertyInfo property, JsonTypeInfo owner)
+    {
+        var isMutable = !property.PropertyType.IsValueType && property.PropertyType != typeof(string);
+        var handling = owner.PreferredPropertyObjectCreationHandling ?? owner.Options.PreferredObjectCreationHandling;
+        return isMutable && (property.ObjectCreationHandling ?? handling) == JsonObjectCreationHandling.Populate;
+    }
+
+    /// <summary>Returns the contract of a type, or of the type that it makes nullable.</summary>
+    public static JsonTypeInfo ContractOf(Type type, JsonSerializerOptions options)
+    {
+        var contract = options.GetTypeInfo(type);
+        var isBuiltInNullable = contract.ElementType is not null && Nullable.GetUnderlyingType(type) is not null;
+        return isBuiltInNullable ? options.GetTypeInfo(contract.ElementType!) : contract;
+    }
+
     /// <summary>Returns whether the application has said that a member need not come back.</summary>
     public static bool IsIgnored(MemberInfo member) =>
         member.IsDefined(typeof(NotMappedAttribute))

@@ -1,6 +1,3 @@
-using System.Runtime.CompilerServices;
-using System.Text.Encodings.Web;
-using System.Text.Json;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 
@@ -8,16 +5,18 @@ namespace TiKvActors.Client.Tables;
 
 /// <summary>An entry of an index.</summary>
 /// <param name="Key">The stored key. Unless the entry is unique, it ends with the owner.</param>
-/// <param name="Value">The indexed value.</param>
+/// <param name="Value">The indexed value, after the partition if the index has one.</param>
 /// <param name="Owner">The primary key of the record.</param>
-internal readonly record struct IndexEntry(IndexSchema Index, TikvBytes Key, TupleKey Value, TupleKey Owner)
+internal readonly record struct IndexEntry(
+    IndexSchema Index,
+    TikvBytes Key,
+    TupleKey Value,
+    TupleKey Owner,
+    bool IsUnique
+)
 {
-    /// <summary>As in SQL, a value with a null equals no other value, and names no parent.</summary>
-    public bool IsUnique => Index.IsUnique && !HasNull;
-
     /// <summary>The stored key of the record that must exist; null if none.</summary>
-    public TikvBytes? ParentKey =>
-        Index.Parent is null || HasNull ? default(TikvBytes?) : Index.Parent.Keys.RecordKeyOf(Value);
+    public TikvBytes? ParentKey => Index.Parent?.StoredKeyOf(Value);
 
     public bool IsTooLong => Key.Length > RequestLimits.MaxKeyBytes;
 
@@ -27,114 +26,132 @@ internal readonly record struct IndexEntry(IndexSchema Index, TikvBytes Key, Tup
     public string MissingParentError =>
         $"record {Owner} names the parent {Value} in {Index}, but table {Index.Parent!.Name} has no such record";
 
-    private bool HasNull => Value.Decode().Contains(null);
-
-    /// <summary>Returns the stored value: empty, or for a unique entry the record's key as a JSON string.</summary>
-    public byte[] ToStoredValue()
-    {
-        if (!IsUnique)
-            return [];
-        var text = TupleText.FormatAnyKey(Index.Table.Keys.RecordKeyOf(Owner).Span);
-        var json = JsonEncodedText.Encode(text, JavaScriptEncoder.UnsafeRelaxedJsonEscaping);
-        return [(byte)'"', .. json.EncodedUtf8Bytes, (byte)'"'];
-    }
+    /// <summary>Returns the stored value: the owner as a nested tuple, unless the key has it.</summary>
+    public TikvBytes ToStoredValue() => IsUnique ? new TupleKey(Owner) : default;
 }
 
 /// <summary>What this program has declared about an index. A reference is an index of its parents' keys.</summary>
-internal sealed class IndexSchema(TableSchema table, string name, Func<object, IEnumerable<TupleKey>?> valuesOf)
+/// <param name="parent">Null unless the index is a reference.</param>
+internal sealed class IndexSchema(
+    TableSchema table,
+    string name,
+    Type valueType,
+    Func<object, IEnumerable<object?>> valuesOf,
+    TableSchema? parent = null
+)
 {
-    private const int RecordsPerRequest = 256;
-
     public TableSchema Table => table;
+
+    public TableSchema? Parent => parent;
 
     public string Name { get; } = TableSchema.CheckName(name);
 
     public string FullName { get; } = $"{table.Name}.{name}";
 
-    public string Section { get; } = TableKeys.SectionOf(name);
+    public TupleType Type { get; } = new(valueType, $"index {table.Name}.{name}");
+
+    public TableSection Section { get; } = table.Keys.EntriesOf(name, isReference: parent is not null);
 
     public bool IsUnique { get; init; }
-
-    /// <summary>Null unless the index is a reference.</summary>
-    public TableSchema? Parent { get; init; }
 
     public bool Cascades { get; init; }
 
     public override string ToString() => $"{(Parent is null ? "index" : "reference")} {FullName}";
 
     /// <exception cref="InvalidOperationException">The application's function has failed.</exception>
-    public List<TupleKey> ValuesOf(Row row)
+    public List<IndexEntry> EntriesOf(Row? row)
     {
-        try
+        if (row is null)
+            return [];
+        var partition = Section.IsPartitioned ? row.Key.Decode()[..1] : [];
+        var entries = new List<IndexEntry>();
+        foreach (var parts in ValuesOf(row))
         {
-            return [.. (valuesOf(row.Record) ?? []).Where(value => value != default).Distinct()];
+            // As in SQL, a value with a null equals no other value, and names no parent.
+            var hasNull = parts.Contains(null);
+            if (hasNull && Parent is not null)
+                continue;
+            List<object?> value = [.. partition, .. parts];
+            var key = Section.KeyOf(value);
+            var isUnique = IsUnique && !hasNull;
+            entries.Add(new(this, isUnique ? key : key.Append(row.Key), TupleKey.FromParts(value), row.Key, isUnique));
         }
-        catch (Exception e)
-        {
-            throw new InvalidOperationException($"the function of {this} fails for record {row.Key}: {e.Message}", e);
-        }
+
+        return entries.Count > 1 ? [.. entries.DistinctBy(entry => entry.Key)] : entries;
     }
 
-    public List<IndexEntry> EntriesOf(Row? row) =>
-        row is null ? [] : ValuesOf(row).ConvertAll(value => EntryOf(value, row.Key));
-
-    /// <summary>Returns the primary key to which a stored entry points.</summary>
-    public TupleKey OwnerOf(Pair entry)
+    /// <summary>Checks that two copies of a record have the same entries.</summary>
+    /// <exception cref="InvalidOperationException">They don't.</exception>
+    public void CheckStable(Row row, Row copy)
     {
-        if (entry.Value.Length == 0 && table.Keys.PartsOf(Section, entry.Key) is [.., List<object?> owner])
-            return TupleKey.FromParts(owner);
-        try
-        {
-            var text = JsonSerializer.Deserialize(entry.Value, TableJson.Default.String) ?? "";
-            return table.Keys.Parse(TableKeys.Records, TupleText.ParseAnyKey(text)) ?? throw new FormatException();
-        }
-        catch (Exception e) when (e is JsonException or FormatException)
-        {
-            var message = $"key {KeyText.Brief(entry.Key)} is not an entry of {this}: delete it, and verify the index";
-            throw new UnreadableValueException(message, entry.Key, e);
-        }
+        if (!EntriesOf(row).ToHashSet().SetEquals(EntriesOf(copy)))
+            throw TableSchema.Unstable(ToString(), row.Key);
     }
 
-    /// <returns>The row of each entry; null if the record is absent, or no longer has that entry.</returns>
+    /// <summary>Returns the primary key to which a stored entry points; null if it is malformed.</summary>
+    public TupleKey? OwnerOf(Pair entry)
+    {
+        var parts = entry.Value.Length == 0 ? Section.PartsOf(entry.Key) : TupleEncoding.TryReadParts(entry.Value);
+        return parts is [.., List<object?> { Count: > 0 } owner] ? TupleKey.FromParts(owner) : null;
+    }
+
+    /// <returns>The row of each entry; null if the record is absent, or doesn't have that entry.</returns>
     public async Task<List<Row?>> LoadAsync(
         IKeyReader reader,
         IReadOnlyList<Pair> entries,
         CancellationToken cancellation
     )
     {
-        var rows = await table.LoadAsync(reader, [.. entries.Select(OwnerOf)], cancellation).ConfigureAwait(false);
-        return
-        [
-            .. rows.Zip(entries, (row, stored) => EntriesOf(row).Exists(own => own.Key == stored.Key) ? row : null),
-        ];
+        var owners = entries.Select(OwnerOf).ToList();
+        var rows = await table
+            .LoadAsync(reader, [.. owners.OfType<TupleKey>().Distinct()], cancellation)
+            .ConfigureAwait(false);
+        var matches = new Dictionary<(TupleKey? Owner, TikvBytes Entry), Row>();
+        foreach (var row in rows.OfType<Row>())
+            EntriesOf(row).ForEach(entry => matches[(row.Key, entry.Key)] = row);
+        return [.. owners.Zip(entries, (owner, entry) => matches.GetValueOrDefault((owner, entry.Key)))];
     }
 
-    public async IAsyncEnumerable<Row> ScanAsync(
+    /// <summary>Returns the records of the entries of a complete index.</summary>
+    /// <param name="snapshot">
+    /// Returns the state from which a transaction has read the entries. It sees its own writes and locked records too,
+    /// so it may have moved on from an entry that was right.
+    /// </param>
+    /// <exception cref="UnreadableValueException">An entry doesn't match its record.</exception>
+    public async Task<List<Row>> LoadMatchingAsync(
         IKeyReader reader,
-        KeyRange range,
-        ScanOptions? options,
-        [EnumeratorCancellation] CancellationToken cancellation
+        IReadOnlyList<Pair> entries,
+        Func<Task<ISnapshot>> snapshot,
+        CancellationToken cancellation
     )
     {
-        await foreach (
-            var entries in reader.ScanAsync(range, options, cancellation).Chunk(RecordsPerRequest).ConfigureAwait(false)
-        )
+        var rows = await LoadAsync(reader, entries, cancellation).ConfigureAwait(false);
+        foreach (var entry in entries.Where((_, i) => rows[i] is null))
         {
-            var rows = await LoadAsync(reader, entries, cancellation).ConfigureAwait(false);
-            foreach (var row in rows.OfType<Row>())
-                yield return row;
+            var stored = await snapshot().ConfigureAwait(false);
+            if (await stored.GetAsync(entry.Key, cancellation).ConfigureAwait(false) is not { } value)
+                continue;
+            if (await LoadAsync(stored, [new Pair(entry.Key, value)], cancellation).ConfigureAwait(false) is [null])
+                throw new UnreadableValueException(
+                    $"{this} has an entry that doesn't match record {OwnerOf(entry)}, because its function has changed "
+                        + "or keys were written directly: call the index's VerifyAsync with repair, or the table's "
+                        + "MigrateAsync if a migration is not active yet",
+                    entry.Key
+                );
         }
+
+        return [.. rows.OfType<Row>()];
     }
 
-    private IndexEntry EntryOf(TupleKey value, TupleKey owner)
+    private List<List<object?>> ValuesOf(Row row)
     {
-        if (Parent is { Keys.IsPartitioned: true } && value.Decode() is [not null])
-            throw new InvalidRequestException($"{this} must return the parent's partition and key, not only {value}");
-        // A reference is not local to the child's partition, because a deletion must find all children of a parent.
-        if (table.Keys.IsPartitioned && Parent is null)
-            value = TupleKey.FromParts(owner.Decode()[..1]).Concat(value);
-        var key = table.Keys.KeyOf(Section, value);
-        var entry = new IndexEntry(this, key, value, owner);
-        return entry.IsUnique ? entry : entry with { Key = key.Append(owner) };
+        try
+        {
+            return [.. valuesOf(row.Record).Select(Type.Encode)];
+        }
+        catch (Exception e)
+        {
+            throw new InvalidOperationException($"the function of {this} fails for record {row.Key}: {e.Message}", e);
+        }
     }
 }

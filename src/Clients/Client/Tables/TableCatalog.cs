@@ -26,43 +26,64 @@ internal sealed class TableCatalog(TxnContext context)
 
     private readonly ConcurrentDictionary<string, DefinitionLease> _leases = [];
 
+    /// <summary>The tables whose definitions are being read in the background.</summary>
+    private readonly ConcurrentDictionary<string, bool> _renewing = [];
+
     public TransactionClient Client { get; } = new(context);
 
-    public static TableCatalog Of(IKeyReader reader)
+    /// <exception cref="InvalidRequestException">The reader is a fake or a wrapper.</exception>
+    public static TableCatalog Of(ITransactionalReader reader) =>
+        _catalogs.GetValue(Unwrap<IClientReader>(reader).Context, static own => new(own));
+
+    /// <summary>Returns the client's own side of a reader. Only an application's own implementation has none.</summary>
+    public static TOwn Unwrap<TOwn>(ITransactionalReader reader)
+        where TOwn : class, IClientReader
     {
-        var context = (reader as IClientReader)?.Context ?? throw Unsupported(reader);
-        return _catalogs.GetValue(context, static own => new(own));
+        ArgumentNullException.ThrowIfNull(reader);
+        return reader as TOwn
+            ?? throw new InvalidRequestException(
+                $"a table needs a transaction of a TikvClient, not a {reader.GetType().Name}. "
+                    + "In tests, use a TikvTestCluster"
+            );
     }
 
-    public static InvalidRequestException Unsupported(IKeyReader? reader) =>
-        new(
-            "a table needs a transaction, a snapshot or the Transactions of a TikvClient, not "
-                + $"{reader?.GetType().Name ?? "null"}. In tests, use a TikvTestCluster"
-        );
+    public Compatibility Compare(TableSchema table, DefinitionLease lease) =>
+        table.CompareWith(lease.Definition, context.Options.Serializer);
 
-    /// <summary>Returns a recent definition for a writer. Creates the table if it doesn't exist.</summary>
+    /// <summary>
+    /// Returns a recent definition for a writer. Creates the table if it doesn't exist, and adds the class's new
+    /// members. The caller checks whether the program may write.
+    /// </summary>
     public async ValueTask<DefinitionLease> OpenAsync(TableSchema table, CancellationToken cancellation)
     {
-        var lease = _leases.GetValueOrDefault(table.Name);
-        if (lease is { Definition.IsWritable: true } && context.EstimatedTimestamp < lease.RenewalTime)
-            return lease;
+        if (FindRecent(table.Name) is { } recent && Compare(table, recent).IsSettled)
+            return recent;
         while (true)
         {
-            lease = await ReadLatestAsync(table.Name, cancellation).ConfigureAwait(false);
-            if (lease is { Definition.IsWritable: true })
-                return lease;
-            if (lease is null)
+            if (await ReadLatestAsync(table.Name, cancellation).ConfigureAwait(false) is not { } lease)
             {
                 await CreateAsync(table, cancellation).ConfigureAwait(false);
                 continue;
             }
 
+            var compatibility = Compare(table, lease);
+            if (compatibility.IsSettled || (compatibility.ReadError ?? compatibility.PendingError) is not null)
+                return lease;
+            if (compatibility.NewMembers.Count > 0)
+            {
+                await EditAsync(editor => editor.AddMembersAsync(table), cancellation).ConfigureAwait(false);
+                continue;
+            }
+
             await WaitUntilAsync(lease.FirstRead + DefinitionLease.Duration, cancellation).ConfigureAwait(false);
-            foreach (var (name, seen) in lease.Definition.Indexes.Where(index => index.Value.State == IndexState.New))
-                await EditAsync(editor => editor.AdvanceAsync(table.Name, name, seen, IndexState.Ready), cancellation)
-                    .ConfigureAwait(false);
+            await EditAsync(editor => editor.SettleAsync(table.Name, lease.Definition), cancellation)
+                .ConfigureAwait(false);
         }
     }
+
+    /// <summary>Returns a cached definition that needs no renewal yet; null if there is none.</summary>
+    public DefinitionLease? FindRecent(string table) =>
+        _leases.TryGetValue(table, out var lease) && context.EstimatedTimestamp < lease.RenewalTime ? lease : null;
 
     /// <summary>Creates a table and those related to it, unless they exist.</summary>
     public async Task CreateAsync(TableSchema table, CancellationToken cancellation)
@@ -74,43 +95,52 @@ internal sealed class TableCatalog(TxnContext context)
         await EditAsync(editor => editor.CreateAsync(tables), cancellation).ConfigureAwait(false);
     }
 
-    /// <summary>Checks a reader's declaration. Any cached definition will do, because this never changes.</summary>
-    public async ValueTask CheckPartitionAsync(TableSchema table, ISnapshot? snapshot, CancellationToken cancellation)
+    /// <summary>
+    /// Checks that a program can read a table's records. It needs no lease, because each record names its form. So an
+    /// older definition will do, while a newer one is read in the background.
+    /// </summary>
+    /// <exception cref="TableDefinitionException">It cannot.</exception>
+    public async ValueTask CheckReaderAsync(TableSchema table, ISnapshot? snapshot, CancellationToken cancellation)
     {
-        if (_leases.GetValueOrDefault(table.Name)?.Definition.IsPartitioned == table.Keys.IsPartitioned)
+        if (_leases.TryGetValue(table.Name, out var lease) && Compare(table, lease).ReadError is null)
+        {
+            if (context.EstimatedTimestamp >= lease.RenewalTime && _renewing.TryAdd(table.Name, true))
+                RunInBackground(() => RenewAsync(table.Name));
             return;
+        }
+
         var reading = snapshot is null
             ? ReadLatestAsync(table.Name, cancellation)
             : ReadAsync(table.Name, snapshot, cancellation);
-        var lease = await reading.ConfigureAwait(false);
-        lease?.Definition.CheckPartition(table);
+        if (await reading.ConfigureAwait(false) is { } read)
+            Compare(table, read).CheckReader();
     }
 
-    /// <summary>Checks that an index is complete in a snapshot.</summary>
+    /// <summary>Checks that a program can query an index, and that the index is complete in a snapshot.</summary>
     /// <returns>Null if the table doesn't exist in the snapshot.</returns>
-    /// <exception cref="IndexNotReadyException">It is not.</exception>
+    /// <exception cref="IndexNotReadyException">It is not complete.</exception>
     public async ValueTask<DefinitionLease?> CheckReadyAsync(
         IndexSchema index,
         ISnapshot snapshot,
         CancellationToken cancellation
     )
     {
-        var table = index.Table.Name;
-        var lease = _leases.GetValueOrDefault(table);
+        var lease = _leases.GetValueOrDefault(index.Table.Name);
         var isCovered = lease?.FirstRead <= snapshot.Timestamp && snapshot.Timestamp < lease.End;
-        if (isCovered && IsReady())
+        if (isCovered && IsReady(lease!))
             return lease;
-        lease = await ReadAsync(table, snapshot, cancellation).ConfigureAwait(false);
-        if (
-            IsReady()
-            || (
-                lease is null && await TableDefinition.IsEmptyAsync(snapshot, table, cancellation).ConfigureAwait(false)
-            )
-        )
-            return lease;
-        throw IndexNotReadyException.Of(index.ToString());
+        lease = await ReadAsync(index.Table.Name, snapshot, cancellation).ConfigureAwait(false);
+        if (lease is null)
+            return null;
+        Compare(index.Table, lease).CheckIndexUser();
+        return lease.Definition.Find(index) is { IsComplete: true }
+            ? lease
+            : throw IndexNotReadyException.Of($"{index}");
 
-        bool IsReady() => lease?.Definition.Find(index) is { IsComplete: true };
+        bool IsReady(DefinitionLease cached) =>
+            Compare(index.Table, cached) is { ReadError: null, PendingError: null }
+            && cached.Definition.Indexes.GetValueOrDefault(index.Name) is { IsComplete: true } stored
+            && stored.Matches(index);
     }
 
     /// <returns>Null if the table doesn't exist.</returns>
@@ -137,19 +167,14 @@ internal sealed class TableCatalog(TxnContext context)
         }
     }
 
-    /// <inheritdoc cref="DefinitionEditor.HoldAsync"/>
-    public async Task HoldAsync(string table, TupleKey record, ulong duration)
-    {
-        try
+    /// <summary>Calls <see cref="DefinitionEditor.AddIntentAsync"/> in the background.</summary>
+    public void AnnounceDeletion(string table, TupleKey record, ulong duration) =>
+        RunInBackground(async () =>
         {
-            await EditAsync(editor => editor.HoldAsync(table, record, duration), context.Closing).ConfigureAwait(false);
+            await EditAsync(editor => editor.AddIntentAsync(table, record, duration), context.Closing)
+                .ConfigureAwait(false);
             await ReadLatestAsync(table, context.Closing).ConfigureAwait(false);
-        }
-        catch (Exception) when (context.Closing.IsCancellationRequested)
-        {
-            // A client that is closed doesn't retry its deletion.
-        }
-    }
+        });
 
     public Task EditAsync(Func<DefinitionEditor, Task> edit, CancellationToken cancellation) =>
         RunAsync(transaction => edit(new DefinitionEditor(transaction, cancellation)), cancellation);
@@ -168,19 +193,49 @@ internal sealed class TableCatalog(TxnContext context)
         }
     }
 
+    private void RunInBackground(Func<Task> work) =>
+        context.Background.Run(async () =>
+        {
+            try
+            {
+                await work().ConfigureAwait(false);
+            }
+            catch (Exception) when (context.Closing.IsCancellationRequested)
+            {
+                // A client that is closed needs no definitions.
+            }
+        });
+
+    private async Task RenewAsync(string table)
+    {
+        try
+        {
+            await ReadLatestAsync(table, context.Closing).ConfigureAwait(false);
+        }
+        finally
+        {
+            _renewing.TryRemove(table, out _);
+        }
+    }
+
     private async Task<DefinitionLease?> ReadAsync(string table, ISnapshot snapshot, CancellationToken cancellation)
     {
         if (await TableDefinition.ReadAsync(snapshot, table, cancellation).ConfigureAwait(false) is not { } definition)
+        {
+            if (_leases.TryGetValue(table, out var dropped) && dropped.LastRead < snapshot.Timestamp)
+                _leases.TryRemove(KeyValuePair.Create(table, dropped));
             return null;
+        }
+
         var read = new DefinitionLease(definition, snapshot.Timestamp, snapshot.Timestamp);
         var cached = _leases.AddOrUpdate(table, read, (_, known) => Merge(known, read));
-        return cached.Definition.Version == definition.Version ? cached : read;
+        return cached.Definition.Revision == definition.Revision ? cached : read;
     }
 
     private static DefinitionLease Merge(DefinitionLease a, DefinitionLease b)
     {
         var newer = a.LastRead > b.LastRead ? a : b;
-        var isSame = a.Definition.Version == b.Definition.Version;
+        var isSame = a.Definition.Revision == b.Definition.Revision;
         return isSame ? newer with { FirstRead = Math.Min(a.FirstRead, b.FirstRead) } : newer;
     }
 }

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 
 namespace TiKvActors.Client.Tables;
@@ -29,15 +30,19 @@ internal enum IndexState
     Purging,
 }
 
-/// <param name="Id">Differs for an index that was dropped and built again.</param>
+/// <param name="Id">The timestamp at which the index was added. It differs for an index that is built again.</param>
+/// <param name="Type">The <see cref="TupleType.Name"/> of its values.</param>
 /// <param name="Parent">The table to which a reference points; null for other indexes.</param>
-internal sealed record IndexDefinition(ulong Id, IndexState State, bool IsUnique, string? Parent = null)
+internal sealed record IndexDefinition(ulong Id, IndexState State, string Type, bool IsUnique, string? Parent = null)
 {
     internal bool AddsEntries => State is IndexState.Building or IndexState.Ready or IndexState.Retiring;
 
     internal bool IsComplete => State is IndexState.New or IndexState.Ready;
 
-    public bool Matches(IndexSchema index) => IsUnique == index.IsUnique && Parent == index.Parent?.Name;
+    internal bool IsBeingBuilt => State is IndexState.Announced or IndexState.Building;
+
+    public bool Matches(IndexSchema index) =>
+        Type == index.Type.Name && IsUnique == index.IsUnique && Parent == index.Parent?.Name;
 }
 
 /// <summary>
@@ -46,10 +51,43 @@ internal sealed record IndexDefinition(ulong Id, IndexState State, bool IsUnique
 /// </summary>
 internal sealed class TableDefinition
 {
-    /// <summary>Changes with <see cref="Indexes"/> and <see cref="Children"/>. It has no order.</summary>
-    public required ulong Version { get; set; }
+    public const int CurrentFormat = 1;
+
+    /// <summary>The layout of the table's keys and values. 0 if the table has no usable definition.</summary>
+    public int Format { get; init; }
+
+    /// <summary>Changes whenever writers have to behave differently. It has no order.</summary>
+    public ulong Revision { get; set; }
+
+    /// <summary>The <see cref="TupleType.Name"/> of the primary key.</summary>
+    public string Key { get; set; } = "";
 
     public bool IsPartitioned { get; init; }
+
+    /// <summary>True once a drop has begun. No program can use the table any more.</summary>
+    public bool IsDropping { get; set; }
+
+    /// <summary>
+    /// The members of all programs, in the form of <see cref="Migration"/>. Null: they store no JSON.
+    /// </summary>
+    public RecordShape? Shape { get; set; }
+
+    /// <summary>
+    /// The members that nobody writes yet, because older programs may not know that they must keep them.
+    /// </summary>
+    public List<string> NewMembers { get; set; } = [];
+
+    /// <summary>The number of the newest active migration, whose form programs write; 0 if none.</summary>
+    public int Migration { get; set; }
+
+    /// <summary>Programs without this migration are refused. It becomes active one lease later.</summary>
+    public int RequiredMigration { get; set; }
+
+    /// <summary>All records have at least the form of this migration, so programs need only the later ones.</summary>
+    public int OldestForm { get; set; }
+
+    /// <summary>The steps of the active migrations after <see cref="OldestForm"/>.</summary>
+    public Dictionary<int, string> Migrations { get; set; } = [];
 
     public Dictionary<string, IndexDefinition> Indexes { get; set; } = [];
 
@@ -57,55 +95,57 @@ internal sealed class TableDefinition
     public List<string> Children { get; set; } = [];
 
     /// <summary>The keys of records that get no new children until a timestamp, so that a deletion can win.</summary>
-    public Dictionary<string, ulong> Holds { get; set; } = [];
+    public Dictionary<string, ulong> DeletionIntents { get; set; } = [];
+
+    /// <summary>Why no program can use the table; null if one can.</summary>
+    internal string? Defect { get; private set; }
+
+    /// <summary>True if the table has keys, but someone has deleted its definition.</summary>
+    internal bool IsLost { get; private init; }
 
     internal bool IsWritable => !Indexes.Values.Any(index => index.State == IndexState.New);
 
-    /// <returns>Null if the table doesn't exist.</returns>
+    /// <returns>Null if the table has no keys.</returns>
+    /// <exception cref="UnreadableValueException">The definition is damaged, or from a newer client.</exception>
     public static async Task<TableDefinition?> ReadAsync(
         IKeyReader reader,
         string table,
         CancellationToken cancellation
     )
     {
-        TikvBytes key = TableKeys.DefinitionOf(table);
-        var json = await reader.GetAsync(key, cancellation).ConfigureAwait(false);
-        try
+        // Unlike a get, one scan also finds a table whose definition alone was deleted.
+        var range = TableKeys.RangeOf(table);
+        var scan = reader.ScanAsync(range, new ScanOptions { Limit = 1 }, cancellation);
+        if (await scan.ToListAsync(cancellation).ConfigureAwait(false) is not [var first])
+            return null;
+        if (first.Key == range.Start)
+            return Parse(table, first);
+        return new TableDefinition
         {
-            return json is null ? null : JsonSerializer.Deserialize(json, TableJson.Default.TableDefinition);
-        }
-        catch (JsonException e)
-        {
-            var message = $"the definition of table {table} is damaged, or from a newer client: {e.Message}";
-            throw new UnreadableValueException(message, key.ToArray(), e);
-        }
+            IsLost = true,
+            Defect =
+                $"table {table} has keys, but its definition was deleted, so its indexes may be wrong. Call its "
+                + "MigrateAsync to keep the records, or TikvTables.DropAsync. To empty a table, use its ClearAsync",
+        };
     }
 
-    /// <summary>Returns whether a table has no keys. Someone may have deleted only its definition.</summary>
-    public static async Task<bool> IsEmptyAsync(IKeyReader reader, string table, CancellationToken cancellation) =>
-        await reader
-            .CountAsync(KeyRange.Prefix(TableKeys.DefinitionOf(table)), limit: 1, cancellation)
-            .ConfigureAwait(false) == 0;
-
     /// <returns>Null if writers ignore the index.</returns>
-    /// <exception cref="TableDefinitionException">The program declares the index or its table differently.</exception>
+    /// <exception cref="TableDefinitionException">The program declares the index differently.</exception>
     public IndexDefinition? Find(IndexSchema index)
     {
-        CheckPartition(index.Table);
         if (!Indexes.TryGetValue(index.Name, out var stored) || stored.State == IndexState.Purging)
             return null;
         return stored.Matches(index)
             ? stored
             : throw new TableDefinitionException(
-                $"{index} exists with another uniqueness or parent than this program declares: "
-                    + "give the new one another name, or drop the old one first"
+                $"{index} exists with the values {stored.Type}, and with another type, uniqueness or parent than this "
+                    + "program declares: give the new one another name, or drop the old one first"
             );
     }
 
     /// <exception cref="TableDefinitionException">The program's writes would leave an index wrong.</exception>
-    public void CheckWriter(TableSchema table)
+    public void CheckIndexes(TableSchema table)
     {
-        CheckPartition(table);
         foreach (var (name, stored) in Indexes)
         {
             if (stored.State != IndexState.Purging && !table.Indexes.Exists(index => index.Name == name))
@@ -121,13 +161,29 @@ internal sealed class TableDefinition
             ?? throw Undeclared($"delete from table {table.Name}", "reference", name)
         );
 
-    public void CheckPartition(TableSchema table)
+    private static TableDefinition Parse(string table, Pair stored)
     {
-        if (IsPartitioned != table.Keys.IsPartitioned)
-            throw new TableDefinitionException(
-                $"table {table.Name} was created {(IsPartitioned ? "with" : "without")} a partition: "
-                    + "declare it that way, or copy its records to a new table"
-            );
+        try
+        {
+            if (JsonNode.Parse(stored.Value) is JsonObject json && !json.ContainsKey("format"))
+                return new TableDefinition
+                {
+                    Defect =
+                        $"table {table} has the format of a preview before 1.0.0-rc.2: read its records with the "
+                        + "program that wrote them, call TikvTables.DropAsync, and insert them again",
+                };
+            var definition = JsonSerializer.Deserialize(stored.Value, TableJson.Default.TableDefinition);
+            if (definition?.Format != CurrentFormat)
+                throw new JsonException($"it has the format {definition?.Format}");
+            if (definition.IsDropping)
+                definition.Defect = $"table {table} is being dropped: to finish that, call TikvTables.DropAsync";
+            return definition;
+        }
+        catch (JsonException e)
+        {
+            var message = $"the definition of table {table} is damaged, or from a newer client: {e.Message}";
+            throw new UnreadableValueException(message, stored.Key, e);
+        }
     }
 
     private static TableDefinitionException Undeclared(string action, string kind, string name) =>
@@ -144,6 +200,5 @@ internal sealed class TableDefinition
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull,
     UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow
 )]
-[JsonSerializable(typeof(byte[]))]
 [JsonSerializable(typeof(TableDefinition))]
 internal sealed partial class TableJson : JsonSerializerContext;

@@ -37,10 +37,13 @@ public sealed class ReferenceViolationException(string message, string table, st
 }
 
 /// <summary>
-/// The program declares a table differently than it is stored, for example without one of its indexes. The call has
-/// changed nothing.
+/// The program declares a table differently than it is stored, for example without one of its indexes, or with a class
+/// that would misread its records. The message names the remedy. The call has changed nothing.
 /// </summary>
-public sealed class TableDefinitionException(string message) : TikvException(message);
+public sealed class TableDefinitionException(string message, Exception? inner = null) : TikvException(message, inner);
+
+/// <summary>A record was changed or deleted since its version was read. The call has changed nothing.</summary>
+public sealed class VersionConflictException(string message) : TikvException(message);
 
 /// <summary>An index is incomplete in the snapshot, so a query could miss records.</summary>
 public sealed class IndexNotReadyException(string message) : TikvException(message)
@@ -53,7 +56,7 @@ public sealed class IndexNotReadyException(string message) : TikvException(messa
 }
 
 /// <summary>A build or a repair is unfinished, because records break the rule of the index.</summary>
-public sealed class IndexBuildException(string index, IndexReport report)
+public sealed class IndexBuildException(string index, TableReport report)
     : TikvException(
         $"{index} is incomplete: correct or delete these records and repeat this call, or drop the index. "
             + $"Violations: {report.ViolationCount}"
@@ -61,5 +64,5 @@ public sealed class IndexBuildException(string index, IndexReport report)
     )
 {
     /// <summary>Names the records.</summary>
-    public IndexReport Report { get; } = report;
+    public TableReport Report { get; } = report;
 }

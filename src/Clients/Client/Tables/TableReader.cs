@@ -8,14 +8,14 @@ namespace TiKvActors.Client.Tables;
 /// The keys as one read of a table sees them. A query reads entries and then records, and both steps must see the same
 /// state: one snapshot, and only those writes of its transaction that were called before it.
 /// </summary>
-internal sealed class TableReader(IKeyReader source) : IKeyReader, IDisposable
+internal sealed class TableReader(ITransactionalReader source) : IKeyReader, IDisposable
 {
-    private IKeyReader _source = source;
+    private ITransactionalReader _source = source;
     private ISnapshot? _ownSnapshot;
     private TableTransaction? _transaction;
 
     /// <summary>Holds back later writes until the first read has its place among the transaction's calls.</summary>
-    private IDisposable? _turn;
+    private IDisposable? _head;
 
     /// <summary>The original values of the records that later writes have changed; null if none.</summary>
     private volatile ConcurrentDictionary<TikvBytes, byte[]>? _originals;
@@ -24,7 +24,7 @@ internal sealed class TableReader(IKeyReader source) : IKeyReader, IDisposable
 
     /// <param name="index">The index that must be ready; null for a read of records.</param>
     public static async ValueTask<TableReader> OpenAsync(
-        IKeyReader source,
+        ITransactionalReader source,
         TableSchema table,
         IndexSchema? index,
         CancellationToken cancellation
@@ -44,17 +44,17 @@ internal sealed class TableReader(IKeyReader source) : IKeyReader, IDisposable
     }
 
     public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken) =>
-        EndTurn(_source.GetAsync(key, cancellationToken));
+        LeaveQueue(_source.GetAsync(key, cancellationToken));
 
     public Task<long> CountAsync(KeyRange range, int? limit, CancellationToken cancellationToken) =>
-        EndTurn(_source.CountAsync(range, limit, cancellationToken));
+        LeaveQueue(_source.CountAsync(range, limit, cancellationToken));
 
     public async Task<IReadOnlyList<byte[]?>> BatchGetAsync(
         IReadOnlyList<TikvBytes> keys,
         CancellationToken cancellationToken
     )
     {
-        var values = await EndTurn(_source.BatchGetAsync(keys, cancellationToken)).ConfigureAwait(false);
+        var values = await LeaveQueue(_source.BatchGetAsync(keys, cancellationToken)).ConfigureAwait(false);
         return _originals is null
             ? values
             : [.. keys.Zip(values, (key, now) => _originals.GetValueOrDefault(key) ?? now)];
@@ -71,13 +71,22 @@ internal sealed class TableReader(IKeyReader source) : IKeyReader, IDisposable
             throw new InvalidRequestException("a table or an index returns records: don't set KeysOnly");
         var scan = _source.ScanAsync(start, end, options, cancellationToken).ConfigureAwait(false);
         await using var pairs = scan.GetAsyncEnumerator();
-        while (await EndTurn(pairs.MoveNextAsync()))
+        while (await LeaveQueue(pairs.MoveNextAsync()))
             yield return pairs.Current;
     }
 
+    /// <inheritdoc cref="IndexSchema.LoadMatchingAsync"/>
+    public Task<List<Row>> LoadAsync(IndexSchema index, IReadOnlyList<Pair> entries, CancellationToken cancellation) =>
+        index.LoadMatchingAsync(
+            this,
+            entries,
+            () => _transaction?.Transaction.FixSnapshotAsync(cancellation) ?? Task.FromResult((ISnapshot)_source),
+            cancellation
+        );
+
     public void Dispose()
     {
-        _turn?.Dispose();
+        _head?.Dispose();
         _ownSnapshot?.Dispose();
         _transaction?.Replacing -= KeepOriginal;
     }
@@ -86,15 +95,15 @@ internal sealed class TableReader(IKeyReader source) : IKeyReader, IDisposable
     {
         var catalog = TableCatalog.Of(_source);
         using var running = (_source as ILayeredTransaction)?.StartCall();
-        if (_source is ILayeredTransaction)
+        if (_source is ITransaction transaction)
         {
-            _transaction = TableTransaction.Of(_source);
-            _turn = await _transaction.TakeTurnAsync(cancellation).ConfigureAwait(false);
+            _transaction = TableTransaction.Of(transaction);
+            _head = await _transaction.EnterAsync(cancellation).ConfigureAwait(false);
         }
 
         if (index is null)
         {
-            await catalog.CheckPartitionAsync(table, _source as ISnapshot, cancellation).ConfigureAwait(false);
+            await catalog.CheckReaderAsync(table, _source as ISnapshot, cancellation).ConfigureAwait(false);
         }
         else if (_transaction is not null)
         {
@@ -116,9 +125,9 @@ internal sealed class TableReader(IKeyReader source) : IKeyReader, IDisposable
         _originals.TryAdd(key, value);
     }
 
-    private TCall EndTurn<TCall>(TCall started)
+    private TCall LeaveQueue<TCall>(TCall started)
     {
-        _turn?.Dispose();
+        _head?.Dispose();
         return started;
     }
 }

@@ -1,22 +1,33 @@
+using System.Runtime.CompilerServices;
+
 namespace TiKvActors.Client.Tables;
 
-/// <summary>A record with its primary key, which begins with the partition if there is one.</summary>
-/// <param name="Value">The serialized record.</param>
+/// <summary>A record with its primary key.</summary>
+/// <param name="Value">The stored value, or the JSON of a record that is not written yet.</param>
 internal sealed record Row(TupleKey Key, object Record, byte[] Value);
 
 /// <summary>What this program has declared about a table. It no longer changes once the table is in use.</summary>
-internal sealed class TableSchema(string name, bool isPartitioned, Func<IKeyReader, Pair, object?> deserialize)
+internal abstract class TableSchema(string name, TupleType keyType, bool isPartitioned)
 {
+    private readonly ConditionalWeakTable<TableDefinition, Compatibility> _compatibilities = [];
+    private readonly ConditionalWeakTable<JsonTikvSerializer, RecordShape> _shapes = [];
     private volatile bool _isInUse;
+    private volatile bool _hasCheckedFunctions;
 
     public string Name { get; } = CheckName(name);
 
+    public TupleType KeyType => keyType;
+
     public TableKeys Keys { get; } = new(name, isPartitioned);
+
+    public RecordCodec Codec { get; } = new(name);
 
     public List<IndexSchema> Indexes { get; } = [];
 
     /// <summary>The references whose parent this table is.</summary>
     public List<IndexSchema> Children { get; } = [];
+
+    public abstract Type RecordType { get; }
 
     public static string CheckName(string name)
     {
@@ -26,18 +37,22 @@ internal sealed class TableSchema(string name, bool isPartitioned, Func<IKeyRead
 
     public void Add(IndexSchema index)
     {
-        if (_isInUse || index.Parent is { _isInUse: true })
-            throw new InvalidOperationException(
-                $"{index} is declared too late: declare all tables, indexes and references before the first write, "
-                    + "as static fields of a single class"
-            );
+        ThrowIfInUse(index.ToString());
+        index.Parent?.ThrowIfInUse(index.ToString());
         if (Indexes.Exists(other => other.Name == index.Name))
             throw new ArgumentException($"{index} is declared twice");
         Indexes.Add(index);
         index.Parent?.Children.Add(index);
     }
 
-    public void MarkInUse() => _isInUse = true;
+    public void ThrowIfInUse(string declaration)
+    {
+        if (_isInUse)
+            throw new InvalidOperationException(
+                $"{declaration} is declared too late: declare all tables, indexes, references and migrations before "
+                    + "their first use, as static fields of a single class"
+            );
+    }
 
     /// <summary>Returns this table, and all that references connect with it.</summary>
     public List<TableSchema> FindRelated()
@@ -45,7 +60,7 @@ internal sealed class TableSchema(string name, bool isPartitioned, Func<IKeyRead
         List<TableSchema> tables = [this];
         for (var i = 0; i < tables.Count; i++)
         {
-            tables[i].MarkInUse();
+            tables[i]._isInUse = true;
             var parents = tables[i].Indexes.Select(index => index.Parent).OfType<TableSchema>();
             var children = tables[i].Children.Select(reference => reference.Table);
             tables.AddRange([.. parents.Concat(children).Except(tables)]);
@@ -54,20 +69,134 @@ internal sealed class TableSchema(string name, bool isPartitioned, Func<IKeyRead
         return tables;
     }
 
-    public object Deserialize(IKeyReader reader, Pair stored) =>
-        deserialize(reader, stored)
-        ?? throw new UnreadableValueException($"a record of table {Name} is null", stored.Key);
+    /// <param name="serializer">That of the client that has read the definition.</param>
+    public Compatibility CompareWith(TableDefinition definition, ITikvSerializer serializer)
+    {
+        if (_compatibilities.TryGetValue(definition, out var known))
+            return known;
+        _isInUse = true;
+        return _compatibilities.GetOrAdd(definition, new Compatibility(this, definition, serializer));
+    }
+
+    /// <returns>Null unless the serializer writes JSON.</returns>
+    /// <exception cref="InvalidOperationException">The table has migrations, but they can't be applied.</exception>
+    public RecordShape? ShapeFor(ITikvSerializer serializer)
+    {
+        var shape = serializer is JsonTikvSerializer json ? _shapes.GetOrAdd(json, ReadShape) : null;
+        if (Codec.Newest > 0 && shape?.KindOf("") != "object")
+            throw new InvalidOperationException(
+                $"the migrations of table {Name} need a JsonTikvSerializer, and a class without a custom converter"
+            );
+        return shape;
+    }
+
+    /// <exception cref="InvalidRequestException">The partition is null, or has another type.</exception>
+    public object EncodePartition(TuplePart? partition) =>
+        KeyType.Convert(0, partition?.Source) ?? throw new InvalidRequestException("a partition cannot be null");
+
+    /// <summary>Returns the stored key of a record.</summary>
+    public TikvBytes StoredKeyOf(TupleKey key) => Keys.Records.KeyOf(key);
+
+    /// <summary>Returns the row to write for a record. It has the record as a read will return it.</summary>
+    /// <exception cref="InvalidOperationException">A function depends on something that is not stored.</exception>
+    public Row ToRow(object record, ITikvSerializer serializer)
+    {
+        var given = new Row(KeyOf(record), record, Serialize(record, serializer, out var copy));
+        if (given.Key.Decode().Contains(null))
+            throw new InvalidRequestException($"the key {given.Key} of table {Name} contains a null");
+        var row = given with { Record = copy ?? Deserialize(given.Value, serializer) };
+        if (KeyOf(row.Record) != row.Key)
+            throw Unstable($"table {Name}", row.Key);
+        // A mistake in a function shows at once, so later writes needn't run it three times.
+        if (!_hasCheckedFunctions)
+            Indexes.ForEach(index => index.CheckStable(given, row));
+        _hasCheckedFunctions = true;
+        return row;
+    }
+
+    public static InvalidOperationException Unstable(string subject, TupleKey key) =>
+        new(
+            $"the function of {subject} has two results for record {key}: it must depend only on stored members. "
+                + "If older records lack such a member, give them a value with a migration's Add"
+        );
+
+    /// <summary>Reads a stored record, in whichever form it is.</summary>
+    /// <exception cref="UnreadableValueException">The class can't read it, or gives it another key.</exception>
+    /// <exception cref="TableDefinitionException">The program lacks a migration that the record needs.</exception>
+    public Row Read(TupleKey key, byte[] value, ITikvSerializer serializer)
+    {
+        try
+        {
+            var json = serializer is JsonTikvSerializer ? Codec.Upgrade(value, Codec.Newest, serializer) : value;
+            var record = Deserialize(json, serializer);
+            var ownKey = KeyOf(record);
+            return ownKey == key
+                ? new Row(key, record, value)
+                : throw new InvalidDataException($"it has the key {ownKey}");
+        }
+        catch (Exception e) when (e is not (TableDefinitionException or OutOfMemoryException))
+        {
+            throw new UnreadableValueException(
+                $"record {key} of table {Name} cannot be read as {RecordType.Name}: {e.Message.TrimEnd('.')}. "
+                    + "Correct the class, its key function or a migration. Or delete this exception's Key as a plain "
+                    + "key, and call VerifyAsync with repair on each index",
+                StoredKeyOf(key).ToArray(),
+                e
+            );
+        }
+    }
+
+    /// <summary>Reads the records among stored pairs, and ignores those of other sections.</summary>
+    public IEnumerable<Row> ReadAll(IEnumerable<Pair> pairs, ITikvSerializer serializer)
+    {
+        foreach (var pair in pairs)
+        {
+            if (Keys.Records.Parse(pair.Key) is { } key)
+                yield return Read(key, pair.Value, serializer);
+        }
+    }
 
     /// <returns>The row of each key; null if it is absent.</returns>
     public async Task<List<Row?>> LoadAsync(IKeyReader reader, List<TupleKey> keys, CancellationToken cancellation)
     {
-        var storedKeys = keys.ConvertAll(Keys.RecordKeyOf);
-        var values = await reader.BatchGetAsync(storedKeys, cancellation).ConfigureAwait(false);
-        return [.. values.Select(ToRow)];
-
-        Row? ToRow(byte[]? value, int i) =>
-            value is null
-                ? null
-                : new Row(keys[i], Deserialize(reader, new Pair(storedKeys[i].ToArray(), value)), value);
+        var values = await reader.BatchGetAsync(keys.ConvertAll(StoredKeyOf), cancellation).ConfigureAwait(false);
+        return [.. keys.Zip(values, (key, value) => value is null ? null : Read(key, value, reader.Serializer))];
     }
+
+    public byte[] Serialize(object record, ITikvSerializer serializer) => Serialize(record, serializer, out _);
+
+    protected abstract TupleKey KeyOf(object record);
+
+    /// <param name="copy">The record as a read returns it, if the serializer has made one.</param>
+    protected abstract byte[] Serialize(object record, ITikvSerializer serializer, out object? copy);
+
+    protected abstract object Deserialize(byte[] value, ITikvSerializer serializer);
+
+    protected abstract RecordShape ReadShape(JsonTikvSerializer serializer);
+}
+
+/// <inheritdoc/>
+internal sealed class TableSchema<T, TKey>(string name, Func<T, TKey> keyOf, bool isPartitioned)
+    : TableSchema(name, new TupleType(typeof(TKey), $"the key of table {name}"), isPartitioned)
+    where T : class
+{
+    public override Type RecordType => typeof(T);
+
+    public TupleKey Encode(TKey key) => TupleKey.FromParts(KeyType.Encode(key));
+
+    protected override TupleKey KeyOf(object record) => Encode(keyOf((T)record));
+
+    protected override byte[] Serialize(object record, ITikvSerializer serializer, out object? copy)
+    {
+        copy = null;
+        return serializer is JsonTikvSerializer json
+            ? json.Serialize((T)record, out copy)
+            : serializer.Serialize((T)record);
+    }
+
+    protected override object Deserialize(byte[] value, ITikvSerializer serializer) =>
+        serializer.Deserialize<T>(value) ?? throw new InvalidDataException("it is null");
+
+    protected override RecordShape ReadShape(JsonTikvSerializer serializer) =>
+        ShapeReader.Read(serializer.TypeInfo<T>());
 }

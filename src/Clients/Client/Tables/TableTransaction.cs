@@ -10,6 +10,7 @@ namespace TiKvActors.Client.Tables;
 internal sealed class TableTransaction(ILayeredTransaction transaction) : ITransactionLayer
 {
     private readonly Lock _gate = new();
+    private readonly CallQueue _calls = new(transaction.Context, isOrdered: true);
     private readonly Dictionary<string, DefinitionLease> _leases = [];
     private readonly HashSet<TableSchema> _written = [];
     private readonly HashSet<(TableSchema Table, TupleKey Key)> _deletedParents = [];
@@ -24,29 +25,22 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
 
     public ulong LeaseEnd => _leases.Count == 0 ? ulong.MaxValue : _leases.Values.Min(lease => lease.End);
 
-    public static TableTransaction Of(IKeyReader transaction) =>
-        transaction is ILayeredTransaction own
-            ? own.GetLayer(static own => new TableTransaction(own))
-            : throw TableCatalog.Unsupported(transaction);
+    public static TableTransaction Of(ITransaction transaction) =>
+        TableCatalog.Unwrap<ILayeredTransaction>(transaction).GetLayer(static own => new TableTransaction(own));
 
-    /// <summary>Waits for earlier calls.</summary>
-    public async Task<IDisposable> TakeTurnAsync(CancellationToken cancellation)
-    {
-        var context = transaction.Context;
-        return await context
-            .Calls.EnterAsync(this, context.Options.MaxTransactionTime, cancellation)
-            .ConfigureAwait(false)
-            ?? throw new DeadlineExceededException("earlier calls of the transaction have exceeded MaxTransactionTime");
-    }
+    /// <summary>Waits for earlier calls. Disposing of the result lets the next one run.</summary>
+    public ValueTask<IDisposable?> EnterAsync(CancellationToken cancellation) =>
+        _calls.EnterAsync(cancellation, transaction.Context.Options.MaxTransactionTime);
 
-    /// <summary>Checks that the transaction can query an index. The caller has the turn.</summary>
+    /// <summary>Checks that the transaction can query an index.</summary>
     public async Task CheckReadyAsync(IndexSchema index, CancellationToken cancellation)
     {
+        _calls.AssertEntered();
         var snapshot = await transaction.FixSnapshotAsync(cancellation).ConfigureAwait(false);
         var lease = await Catalog.CheckReadyAsync(index, snapshot, cancellation).ConfigureAwait(false);
         // A serializable commit can validate the query only while the index is maintained.
         if (lease is { Definition.IsWritable: true })
-            RelyOn(index.Table.Name, lease);
+            _leases.TryAdd(index.Table.Name, lease);
         // The transaction's own records must have their entries too.
         if (
             _leases.TryGetValue(index.Table.Name, out var own)
@@ -59,7 +53,7 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
     public async Task WriteAsync(Func<WritePlan, Task> fill, CancellationToken cancellation)
     {
         using var running = transaction.StartCall();
-        using var turn = await TakeTurnAsync(cancellation).ConfigureAwait(false);
+        using var head = await EnterAsync(cancellation).ConfigureAwait(false);
         cancellation.ThrowIfCancellationRequested();
         var plan = new WritePlan(this, cancellation);
         await fill(plan).ConfigureAwait(false);
@@ -73,29 +67,38 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
         }
     }
 
-    /// <summary>Returns the definition by which this transaction writes a table. The caller has the turn.</summary>
-    public async ValueTask<TableDefinition> OpenAsync(TableSchema table, CancellationToken cancellation)
+    /// <summary>Returns the rules by which this transaction writes a table.</summary>
+    /// <exception cref="TableDefinitionException">The program may not write it.</exception>
+    public async ValueTask<Compatibility> OpenAsync(TableSchema table, CancellationToken cancellation)
     {
-        table.MarkInUse();
-        var lease = _leases.GetValueOrDefault(table.Name)
-            ?? await Catalog.OpenAsync(table, cancellation).ConfigureAwait(false);
-        lease.Definition.CheckWriter(table);
-        RelyOn(table.Name, lease);
+        _calls.AssertEntered();
+        var held = _leases.GetValueOrDefault(table.Name);
+        var isSettled = held is not null && Catalog.Compare(table, held).IsSettled;
+        var lease = isSettled ? held! : await Catalog.OpenAsync(table, cancellation).ConfigureAwait(false);
+        var compatibility = Catalog.Compare(table, lease);
+        compatibility.CheckIndexUser();
+        lease.Definition.CheckIndexes(table);
+        if (held is not null && !isSettled && !CanExchange(table.Name, held, lease))
+            throw transaction.Fail(DefinitionHasChanged(table.Name));
+        _leases[table.Name] = lease;
         _written.Add(table);
-        return lease.Definition;
+        return compatibility;
     }
 
-    /// <summary>Makes the commit honor a lease, unless it has one for the table. The caller has the turn.</summary>
-    public void RelyOn(string table, DefinitionLease lease) => _leases.TryAdd(table, lease);
+    /// <summary>Makes the commit honor a lease, unless it has one for the table.</summary>
+    public async ValueTask RelyOnAsync(string table, DefinitionLease lease, CancellationToken cancellation)
+    {
+        using var head = await EnterAsync(cancellation).ConfigureAwait(false);
+        _leases.TryAdd(table, lease);
+    }
 
-    public void NoteReplacing(TableSchema table, Row old) =>
-        Replacing?.Invoke(table.Keys.RecordKeyOf(old.Key), old.Value);
+    public void NoteReplacing(TableSchema table, Row old) => Replacing?.Invoke(table.StoredKeyOf(old.Key), old.Value);
 
     /// <summary>Notes an entry that is added or deleted because an existing record changes.</summary>
     public void NoteChanged(IndexEntry entry)
     {
         lock (_gate)
-            _recordByEntry[entry.Key] = entry.Index.Table.Keys.RecordKeyOf(entry.Owner);
+            _recordByEntry[entry.Key] = entry.Index.Table.StoredKeyOf(entry.Owner);
     }
 
     public TikvBytes OriginOf(TikvBytes key)
@@ -110,16 +113,36 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
             _deletedParents.Add((table, key));
     }
 
-    /// <summary>Aborts the transaction if another one holds a parent. The caller has the turn.</summary>
-    public async ValueTask YieldToDeletionAsync(TableSchema parent, TupleKey key, CancellationToken cancellation)
+    /// <summary>
+    /// Checks that a deletion of a new entry's parent would find the entry, and that none is waiting.
+    /// </summary>
+    public async ValueTask CheckParentAsync(IndexEntry entry, CancellationToken cancellation)
     {
-        var holds = (await Catalog.OpenAsync(parent, cancellation).ConfigureAwait(false)).Definition.Holds;
-        var isHeld =
-            holds.Count > 0 && holds.GetValueOrDefault(key.ToString()) > transaction.Context.EstimatedTimestamp;
-        if (isHeld && !_deletedParents.Contains((parent, key)))
+        _calls.AssertEntered();
+        var reference = entry.Index;
+        var parent = reference.Parent!;
+        var lease = Catalog.FindRecent(parent.Name);
+        if (lease?.Definition.Children.Contains(reference.FullName) != true)
+            lease = await Catalog.ReadLatestAsync(parent.Name, cancellation).ConfigureAwait(false);
+        if (lease?.Definition.Children.Contains(reference.FullName) != true)
+        {
+            var child = await Catalog.ReadLatestAsync(reference.Table.Name, cancellation).ConfigureAwait(false);
+            if (child?.Definition.Revision != _leases[reference.Table.Name].Definition.Revision)
+                throw transaction.Fail(DefinitionHasChanged(reference.Table.Name));
+            throw new TableDefinitionException(
+                lease?.Definition.Defect
+                    ?? $"table {parent.Name} was deleted or restored, and has forgotten {reference}: call the "
+                        + "reference's BuildAsync, which also finds the orphans"
+            );
+        }
+
+        var intents = lease.Definition.DeletionIntents;
+        var isWanted =
+            intents.Count > 0 && intents.GetValueOrDefault($"{entry.Value}") > transaction.Context.EstimatedTimestamp;
+        if (isWanted && !_deletedParents.Contains((parent, entry.Value)))
             throw transaction.Fail(
                 new TxnRetryableException(
-                    $"another transaction is deleting record {key} of table {parent.Name}: run this one again"
+                    $"another transaction is deleting record {entry.Value} of table {parent.Name}: run this one again"
                 )
             );
     }
@@ -130,7 +153,7 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
         {
             var (table, lease) = _leases.MinBy(own => own.Value.End);
             var renewed = await Catalog.ReadLatestAsync(table, cancellation).ConfigureAwait(false);
-            if (renewed?.Definition.Version != lease.Definition.Version)
+            if (renewed?.Definition.Revision != lease.Definition.Revision)
                 throw DefinitionHasChanged(table);
             _leases[table] = renewed;
         }
@@ -140,11 +163,11 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
     {
         foreach (var table in _written)
         {
-            if (table.Keys.Parse(TableKeys.Records, error.Key) is { } key)
+            if (table.Keys.Records.Parse(error.Key) is { } key)
                 return new DuplicateValueException(table.Name, index: null, key, error.Key);
             foreach (var index in table.Indexes)
             {
-                if (table.Keys.Parse(index.Section, error.Key) is { } value)
+                if (index.Section.Parse(error.Key) is { } value)
                     return new DuplicateValueException(table.Name, index.Name, value, error.Key);
             }
         }
@@ -153,8 +176,8 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
     }
 
     /// <summary>
-    /// Holds a parent whose deletion has lost against a new child. No lock stops the reads of children, so the deletion
-    /// of a popular parent would otherwise lose forever.
+    /// Announces a deletion that has lost against a new child. No lock stops the reads of children, so the deletion of
+    /// a popular parent would otherwise lose forever.
     /// </summary>
     public void NoteConflict(WriteConflictException conflict)
     {
@@ -164,18 +187,23 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
         if (lost.Table is not { } table)
             return;
         var context = transaction.Context;
-        // Other clients need a lease to notice the hold. Then one attempt may still fail, and the next one must fit.
+        // Other clients need a lease to notice the intent. Then one attempt may still fail, and the next one must fit.
         var attempt = Math.Min(context.HighestTimestamp - transaction.ReadTimestamp, DefinitionLease.Duration);
         var duration = DefinitionLease.Duration + 3 * attempt;
-        context.Background.Run(() => Catalog.HoldAsync(table.Name, lost.Key, duration));
+        Catalog.AnnounceDeletion(table.Name, lost.Key, duration);
 
         bool HasEntry(IndexSchema reference, TupleKey parent)
         {
-            var (start, end) = reference.Table.Keys.RangeOf(reference.Section, parent);
+            var (start, end) = KeyRange.Prefix(reference.Section.KeyOf(parent));
             return reference.Cascades && RegionKeys.Contains(start.Span, end.Span, conflict.Key);
         }
     }
 
     private static TxnRetryableException DefinitionHasChanged(string table) =>
-        new($"the indexes of table {table} have changed during the transaction: run it again");
+        new($"the definition of table {table} has changed during the transaction: run it again");
+
+    /// <summary>A lease that has only served queries can give way to a newer one with the same indexes.</summary>
+    private bool CanExchange(string table, DefinitionLease held, DefinitionLease newer) =>
+        !_written.Any(written => written.Name == table)
+        && !held.Definition.Indexes.Except(newer.Definition.Indexes).Any();
 }

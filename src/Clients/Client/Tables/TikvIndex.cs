@@ -4,17 +4,23 @@ using TiKvActors.Client.Tables;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// Finds the records of a <see cref="TikvTable{T}"/> by their values. A query returns a record once for each of its
-/// values in the range, in the order of the values and then of the keys. It is complete for its snapshot and the
-/// transaction's earlier writes, or throws an <see cref="IndexNotReadyException"/>. Thread-safe.
+/// Finds the records of a <see cref="TikvTable{T, TKey}"/> by their values. A query returns a record once for each of
+/// its values in the range, in the order of the values and then of the keys. It is complete for its snapshot and the
+/// transaction's earlier writes, or throws an <see cref="IndexNotReadyException"/>. An entry that doesn't match its
+/// record is an <see cref="UnreadableValueException"/>. Thread-safe.
 /// </summary>
 public class TikvIndex<T>
     where T : class
 {
-    internal TikvIndex(IndexSchema schema)
+    private const int EntriesPerRequest = 256;
+
+    /// <summary>The encoded partition that <see cref="In"/> has chosen; otherwise empty.</summary>
+    private readonly List<object?> _partition;
+
+    internal TikvIndex(IndexSchema schema, List<object?> partition)
     {
-        schema.Table.Add(schema);
         Schema = schema;
+        _partition = partition;
     }
 
     /// <summary>The index's name.</summary>
@@ -22,26 +28,42 @@ public class TikvIndex<T>
 
     private protected IndexSchema Schema { get; }
 
+    /// <exception cref="InvalidRequestException">The query names no partition, although it has to.</exception>
+    private protected List<object?> Partition =>
+        Schema.Section.IsPartitioned && _partition.Count == 0
+            ? throw new InvalidRequestException(
+                $"table {Schema.Table.Name} is partitioned: query {Schema} with In(partition)"
+            )
+            : _partition;
+
+    /// <summary>
+    /// Returns the index of one partition. The indexes of a partitioned table can be queried only so.
+    /// </summary>
+    /// <exception cref="InvalidRequestException">The index has no partitions, or they have another type.</exception>
+    public virtual TikvIndex<T> In(TuplePart partition) => new(Schema, Encode(partition));
+
     /// <summary>Returns the records with a value in a range.</summary>
     /// <param name="range">Null: all values.</param>
     public async IAsyncEnumerable<T> ScanAsync(
-        IKeyReader reader,
+        ITransactionalReader reader,
         TupleRange? range = null,
         ScanOptions? options = null,
         [EnumeratorCancellation] CancellationToken cancellationToken = default
     )
     {
         using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
-        await foreach (
-            var row in Schema.ScanAsync(view, KeysOf(range), options, cancellationToken).ConfigureAwait(false)
-        )
-            yield return (T)row.Record;
+        var scan = view.ScanAsync(KeysOf(range), options, cancellationToken);
+        await foreach (var entries in scan.Chunk(EntriesPerRequest).ConfigureAwait(false))
+        {
+            foreach (var row in await view.LoadAsync(Schema, entries, cancellationToken).ConfigureAwait(false))
+                yield return (T)row.Record;
+        }
     }
 
     /// <summary>Returns a page of the records with a value in a range. Any reader can continue, at any time.</summary>
     /// <inheritdoc cref="TikvExtensions.ScanPageAsync"/>
     public async Task<Page<T>> PageAsync(
-        IKeyReader reader,
+        ITransactionalReader reader,
         TupleRange? range = null,
         string? continuationToken = null,
         ScanOptions? options = null,
@@ -51,14 +73,14 @@ public class TikvIndex<T>
         using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
         var entries = await view.ScanPageAsync(KeysOf(range), continuationToken, options, cancellationToken)
             .ConfigureAwait(false);
-        var rows = await Schema.LoadAsync(view, entries.Items, cancellationToken).ConfigureAwait(false);
-        return new Page<T>(rows.Select(row => row?.Record).OfType<T>().ToList(), entries.ContinuationToken);
+        var rows = await view.LoadAsync(Schema, entries.Items, cancellationToken).ConfigureAwait(false);
+        return new Page<T>(rows.ConvertAll(row => (T)row.Record), entries.ContinuationToken);
     }
 
     /// <summary>Counts the entries of a range in the stores. The time grows with their number.</summary>
     /// <inheritdoc cref="IKeyReader.CountAsync"/>
     public async Task<long> CountAsync(
-        IKeyReader reader,
+        ITransactionalReader reader,
         TupleRange? range = null,
         int? limit = null,
         CancellationToken cancellationToken = default
@@ -76,9 +98,11 @@ public class TikvIndex<T>
     /// <param name="progress">Gets a report after each transaction.</param>
     /// <exception cref="IndexBuildException">The table has duplicates, orphans or overlong values.</exception>
     /// <exception cref="IndexNotReadyException">The index is being dropped.</exception>
-    public Task<IndexReport> BuildAsync(
+    /// <exception cref="InvalidOperationException">The function fails for a record, or has two results.</exception>
+    /// <exception cref="TableDefinitionException">One of the table's migrations is not active yet.</exception>
+    public Task<TableReport> BuildAsync(
         ITransactionClient transactions,
-        IProgress<IndexReport>? progress = null,
+        IProgress<TableReport>? progress = null,
         CancellationToken cancellationToken = default
     ) => NewJob(transactions, progress, cancellationToken).BuildAsync(Schema);
 
@@ -90,42 +114,54 @@ public class TikvIndex<T>
     /// <param name="progress">Gets a report after each transaction.</param>
     /// <exception cref="IndexNotReadyException">The index is not built.</exception>
     /// <exception cref="IndexBuildException">A repair has left violations. Correct them, and repair again.</exception>
-    public Task<IndexReport> VerifyAsync(
+    public Task<TableReport> VerifyAsync(
         ITransactionClient transactions,
         bool repair = false,
-        IProgress<IndexReport>? progress = null,
+        IProgress<TableReport>? progress = null,
         CancellationToken cancellationToken = default
     ) => NewJob(transactions, progress, cancellationToken).VerifyAsync(Schema, repair);
 
-    private protected ValueTask<TableReader> OpenAsync(IKeyReader reader, CancellationToken cancellation) =>
+    private protected ValueTask<TableReader> OpenAsync(ITransactionalReader reader, CancellationToken cancellation) =>
         TableReader.OpenAsync(reader, Schema.Table, Schema, cancellation);
 
-    private KeyRange KeysOf(TupleRange? range) => Schema.Table.Keys.RangeOf(Schema.Section, range);
+    private protected List<object?> Encode(TuplePart partition) =>
+        Schema.Section.IsPartitioned
+            ? [Schema.Table.EncodePartition(partition)]
+            : throw new InvalidRequestException($"{Schema} has no partitions: query it without In");
+
+    private KeyRange KeysOf(TupleRange? range) =>
+        (range ?? TupleRange.All).KeysIn(Schema.Section, Schema.Type, Partition);
 
     private IndexJob NewJob(
         ITransactionClient client,
-        IProgress<IndexReport>? progress,
+        IProgress<TableReport>? progress,
         CancellationToken cancellation
-    ) => new(TableCatalog.Of(client), Schema.Table.Name, Name, progress, cancellation);
+    ) => new(new TableJob(client, Schema.Table.Name, progress, cancellation), Name);
 }
 
 /// <summary>An index in which each value without a null belongs to one record. Thread-safe.</summary>
-public sealed class TikvUniqueIndex<T> : TikvIndex<T>
+public sealed class TikvUniqueIndex<T, TValue> : TikvIndex<T>
     where T : class
 {
-    internal TikvUniqueIndex(IndexSchema schema)
-        : base(schema) { }
+    internal TikvUniqueIndex(IndexSchema schema, List<object?> partition)
+        : base(schema, partition) { }
+
+    /// <inheritdoc/>
+    public override TikvUniqueIndex<T, TValue> In(TuplePart partition) => new(Schema, Encode(partition));
 
     /// <summary>Returns the record with a value; null if there is none, or if the value contains a null.</summary>
-    public async Task<T?> GetAsync(IKeyReader reader, TupleKey value, CancellationToken cancellationToken = default)
+    public async Task<T?> GetAsync(
+        ITransactionalReader reader,
+        TValue value,
+        CancellationToken cancellationToken = default
+    )
     {
-        TikvBytes key = Schema.Table.Keys.WholeKeyOf(Schema.Section, value);
+        TikvBytes key = Schema.Section.KeyOf([.. Partition, .. Schema.Type.Encode(value)]);
         using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
         if (await view.GetAsync(key, cancellationToken).ConfigureAwait(false) is not { } entry)
             return null;
-        var rows = await Schema
-            .LoadAsync(view, [new Pair(key.ToArray(), entry)], cancellationToken)
+        var rows = await view.LoadAsync(Schema, [new Pair(key.ToArray(), entry)], cancellationToken)
             .ConfigureAwait(false);
-        return (T?)rows[0]?.Record;
+        return (T?)rows.SingleOrDefault()?.Record;
     }
 }

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using System.Security.Cryptography;
 using TiKvActors.Client.Tables;
 using TiKvActors.Protocol.Kvrpcpb;
 
@@ -15,140 +16,206 @@ public enum OnDelete
 }
 
 /// <summary>
-/// Stores records of one type in transactional keys, and keeps their indexes and references right. The object is only a
-/// declaration, and works with any client. Declare all indexes and references first; then it is thread-safe.
+/// Stores records of one type in transactional keys, and maintains their indexes and references. The object is only a
+/// declaration, and works with any client. Declare its indexes, references and migrations first; then it is
+/// thread-safe.
 /// <para>
 /// The functions must depend only on stored members of the record. A write that throws leaves no part of its change.
-/// A reader is a transaction, a snapshot, or <see cref="ITikvClient.Transactions"/>, and reads fail as its own do.
+/// Any call throws a <see cref="TableDefinitionException"/> if the class would misread or lose what is stored, and an
+/// <see cref="UnreadableValueException"/> for a record that doesn't match its key.
 /// </para>
 /// </summary>
-public sealed class TikvTable<T>
+/// <typeparam name="T">The class of the records.</typeparam>
+/// <typeparam name="TKey">
+/// A number, string, Guid, bool, enum, date, time or byte array, a <see cref="Descending{T}"/> of one, or a value tuple
+/// of them. The values of indexes have the same types.
+/// </typeparam>
+public sealed class TikvTable<T, TKey>
     where T : class
+    where TKey : notnull
 {
-    private readonly TableSchema _schema;
-    private readonly Func<T, TupleKey> _keyOf;
+    private readonly TableSchema<T, TKey> _schema;
 
     /// <summary>Declares a table. Its first write creates it.</summary>
     /// <param name="name">Identifies the table in its keyspace. It cannot contain a dot.</param>
-    /// <param name="key">Returns the primary key, without nulls and without the partition. Never change it.</param>
-    /// <param name="partition">
-    /// Returns the partition, such as a tenant, whose records and entries are stored together. Each key and each query
-    /// that you pass then begins with the partition, and values are unique within it. Null: no partitions.
+    /// <param name="key">Returns the primary key, without nulls. A record's key never changes.</param>
+    /// <param name="isPartitioned">
+    /// If true, the key's first element is a partition, such as a tenant. Its records and entries are stored together,
+    /// and values are unique within it.
     /// </param>
-    public TikvTable(string name, Func<T, TupleKey> key, Func<T, TuplePart>? partition = null)
+    /// <exception cref="ArgumentException">A key cannot have this type.</exception>
+    public TikvTable(string name, Func<T, TKey> key, bool isPartitioned = false)
     {
         ArgumentNullException.ThrowIfNull(key);
-        _schema = new(name, partition is not null, (reader, pair) =>
-            TikvExtensions.ToObject<T>(reader, pair.Key, pair.Value)
-        );
-        _keyOf = partition is null ? key : record => new TupleKey(partition(record)).Concat(key(record));
+        _schema = new(name, key, isPartitioned);
+        if (isPartitioned && _schema.KeyType.Elements.Length < 2)
+            throw new ArgumentException(
+                $"table {name} is partitioned, so its key is a tuple that begins with the partition"
+            );
     }
 
     /// <summary>The table's name.</summary>
     public string Name => _schema.Name;
 
-    private TableKeys Keys => _schema.Keys;
-
-    /// <summary>Returns a record's primary key. It begins with the partition, if there is one.</summary>
-    public TupleKey KeyOf(T record) => _keyOf(record ?? throw new ArgumentNullException(nameof(record)));
+    private TableSection Records => _schema.Keys.Records;
 
     /// <summary>Declares an index. If the table exists, it needs <see cref="TikvIndex{T}.BuildAsync"/>.</summary>
     /// <exception cref="InvalidOperationException">The table is in use already.</exception>
-    public TikvIndex<T> Index(string name, Func<T, TupleKey> value) => Index(name, One(value));
+    /// <exception cref="ArgumentException">A value cannot have this type.</exception>
+    public TikvIndex<T> Index<TValue>(string name, Func<T, TValue> value) => MultiIndex(name, One(value));
 
     /// <summary>Declares an index with any number of values for a record.</summary>
-    /// <inheritdoc cref="Index(string, Func{T, TupleKey})" path="/exception"/>
-    public TikvIndex<T> Index(string name, Func<T, IEnumerable<TupleKey>> values) =>
-        new(new IndexSchema(_schema, name, Untyped(values)));
+    /// <inheritdoc cref="Index" path="/exception"/>
+    public TikvIndex<T> MultiIndex<TValue>(string name, Func<T, IEnumerable<TValue>?> values) =>
+        new(Declare(new IndexSchema(_schema, name, typeof(TValue), Untyped(values))), partition: []);
 
     /// <summary>Declares an index in which no two records have the same value, unless it contains a null.</summary>
-    /// <inheritdoc cref="Index(string, Func{T, TupleKey})" path="/exception"/>
-    public TikvUniqueIndex<T> UniqueIndex(string name, Func<T, TupleKey> value) => UniqueIndex(name, One(value));
+    /// <inheritdoc cref="Index" path="/exception"/>
+    public TikvUniqueIndex<T, TValue> UniqueIndex<TValue>(string name, Func<T, TValue> value) =>
+        UniqueMultiIndex(name, One(value));
 
     /// <summary>Declares a unique index with any number of values for a record.</summary>
-    /// <inheritdoc cref="Index(string, Func{T, TupleKey})" path="/exception"/>
-    public TikvUniqueIndex<T> UniqueIndex(string name, Func<T, IEnumerable<TupleKey>> values) =>
-        new(new IndexSchema(_schema, name, Untyped(values)) { IsUnique = true });
+    /// <inheritdoc cref="Index" path="/exception"/>
+    public TikvUniqueIndex<T, TValue> UniqueMultiIndex<TValue>(string name, Func<T, IEnumerable<TValue>?> values) =>
+        new(
+            Declare(new IndexSchema(_schema, name, typeof(TValue), Untyped(values)) { IsUnique = true }),
+            partition: []
+        );
 
     /// <summary>Declares that a record needs its parent, at any isolation level. TiKV doesn't support this.</summary>
-    /// <param name="parentKey">Returns the parent's key, with its partition. A key with a null names no parent.</param>
-    /// <returns>The index of the children by their parents' keys.</returns>
+    /// <param name="parentKey">Returns the parent's key; null if there is no parent.</param>
+    /// <returns>The index of the children by their parents' keys. It spans all partitions.</returns>
     /// <exception cref="InvalidOperationException">One of the tables is in use already.</exception>
-    public TikvIndex<T> Reference<TParent>(
+    public TikvIndex<T> Reference<TParent, TParentKey>(
         string name,
-        TikvTable<TParent> parent,
-        Func<T, TupleKey> parentKey,
+        TikvTable<TParent, TParentKey> parent,
+        Func<T, TParentKey?> parentKey,
         OnDelete onDelete = OnDelete.Refuse
     )
         where TParent : class
+        where TParentKey : notnull => DeclareReference(name, parent, One(parentKey), onDelete);
+
+    /// <summary>Declares a reference whose function returns a nullable value type.</summary>
+    /// <returns>The index of the children by their parents' keys. It spans all partitions.</returns>
+    /// <exception cref="InvalidOperationException">One of the tables is in use already.</exception>
+    public TikvIndex<T> Reference<TParent, TParentKey>(
+        string name,
+        TikvTable<TParent, TParentKey> parent,
+        Func<T, TParentKey?> parentKey,
+        OnDelete onDelete = OnDelete.Refuse
+    )
+        where TParent : class
+        where TParentKey : struct => DeclareReference(name, parent, One(parentKey), onDelete);
+
+    /// <summary>
+    /// Declares that a record needs several parents, as an order's lines name products. A cascade deletes it with any
+    /// of them.
+    /// </summary>
+    /// <returns>The index of the children by their parents' keys. It spans all partitions.</returns>
+    /// <exception cref="InvalidOperationException">One of the tables is in use already.</exception>
+    public TikvIndex<T> MultiReference<TParent, TParentKey>(
+        string name,
+        TikvTable<TParent, TParentKey> parent,
+        Func<T, IEnumerable<TParentKey>?> parentKeys,
+        OnDelete onDelete = OnDelete.Refuse
+    )
+        where TParent : class
+        where TParentKey : notnull => DeclareReference(name, parent, parentKeys, onDelete);
+
+    /// <summary>
+    /// Declares how older records become those of the class. The program can run beside older ones, until
+    /// <see cref="MigrateAsync"/> activates the migration.
+    /// </summary>
+    /// <param name="number">
+    /// 1 for the table's first migration, and one more for each further one. After <see cref="RewriteAsync"/>, a
+    /// program needs only the newest number, without its steps.
+    /// </param>
+    /// <exception cref="InvalidOperationException">The table is in use already.</exception>
+    public TableMigration Migration(int number)
     {
-        ArgumentNullException.ThrowIfNull(parent);
-        var cascades = onDelete == OnDelete.Cascade;
-        return new(
-            new IndexSchema(_schema, name, Untyped(One(parentKey))) { Parent = parent._schema, Cascades = cascades }
-        );
+        ArgumentOutOfRangeException.ThrowIfLessThan(number, 1);
+        _schema.ThrowIfInUse($"Migration({number}) of table {Name}");
+        var migration = new TableMigration(_schema);
+        return _schema.Codec.Migrations.TryAdd(number, migration)
+            ? migration
+            : throw new ArgumentException($"Migration({number}) of table {Name} is declared twice: chain its steps");
     }
 
     /// <summary>Reads a record. Returns null if it is absent.</summary>
-    public async Task<T?> GetAsync(IKeyReader reader, TupleKey key, CancellationToken cancellationToken = default)
+    public async Task<T?> GetAsync(
+        ITransactionalReader reader,
+        TKey key,
+        CancellationToken cancellationToken = default
+    ) => (T?)(await GetRowAsync(reader, key, cancellationToken).ConfigureAwait(false))?.Record;
+
+    /// <summary>
+    /// Reads a record with the version that <see cref="ReplaceAsync"/> needs. Returns null if it is absent.
+    /// </summary>
+    public async Task<Versioned<T>?> GetVersionedAsync(
+        ITransactionalReader reader,
+        TKey key,
+        CancellationToken cancellationToken = default
+    )
     {
-        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
-        return await view.GetObjectAsync<T>(Keys.RecordKeyOf(key), cancellationToken).ConfigureAwait(false);
+        var row = await GetRowAsync(reader, key, cancellationToken).ConfigureAwait(false);
+        return row is null ? null : new((T)row.Record, VersionOf(row.Value));
     }
 
     /// <summary>Reads records, in the order of the keys. Returns null for those that are absent.</summary>
     public async Task<IReadOnlyList<T?>> BatchGetAsync(
-        IKeyReader reader,
-        IEnumerable<TupleKey> keys,
+        ITransactionalReader reader,
+        IEnumerable<TKey> keys,
         CancellationToken cancellationToken = default
     )
     {
-        var storedKeys = keys.Select(Keys.RecordKeyOf).ToList();
+        var encoded = keys.Select(_schema.Encode).ToList();
         using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
-        return await view.BatchGetObjectsAsync<T>(storedKeys, cancellationToken).ConfigureAwait(false);
+        var rows = await _schema.LoadAsync(view, encoded, cancellationToken).ConfigureAwait(false);
+        return rows.ConvertAll(row => (T?)row?.Record);
     }
 
     /// <summary>Reads and locks a record, like SELECT ... FOR UPDATE in SQL.</summary>
     /// <inheritdoc cref="ITransaction.LockAsync(TikvBytes, TimeSpan?, CancellationToken)"/>
     public async Task<T?> LockAsync(
         ITransaction transaction,
-        TupleKey key,
+        TKey key,
         TimeSpan? wait = null,
         CancellationToken cancellationToken = default
     )
     {
-        using var turn = await OpenAsync(transaction, cancellationToken).ConfigureAwait(false);
-        return await transaction
-            .LockObjectAsync<T>(Keys.RecordKeyOf(key), wait, cancellationToken)
+        var encoded = _schema.Encode(key);
+        using var view = await OpenAsync(transaction, cancellationToken).ConfigureAwait(false);
+        var value = await transaction
+            .LockAsync(_schema.StoredKeyOf(encoded), wait, cancellationToken)
             .ConfigureAwait(false);
+        return value is null ? null : (T)_schema.Read(encoded, value, view.Serializer).Record;
     }
 
     /// <summary>Returns records in the order of their keys.</summary>
     /// <param name="range">Null: all records, of all partitions.</param>
     public async IAsyncEnumerable<T> ScanAsync(
-        IKeyReader reader,
+        ITransactionalReader reader,
         TupleRange? range = null,
         ScanOptions? options = null,
         [EnumeratorCancellation] CancellationToken cancellationToken = default
     )
     {
-        var keys = Keys.RangeAround(TableKeys.Records, range);
+        var keys = SpansPartitions(range) ? Records.Bounds : KeysOf(range);
         options?.Check(keys.Start.Span, keys.End.Span);
         using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
-        var pairs = Keys.SpansPartitions(range)
-            ? view.ScanAsync(keys, (options ?? new()) with { Limit = null }, cancellationToken)
-                .Where(pair => Keys.PartsOf(TableKeys.Records, pair.Key) is not null)
+        var pairs = SpansPartitions(range)
+            ? view.ScanAsync(keys, (options ?? new()) with { Limit = null }, cancellationToken).Where(Records.Contains)
             : view.ScanAsync(keys, options, cancellationToken);
         if (options?.Limit is { } limit)
             pairs = pairs.Take(limit);
         await foreach (var pair in pairs.ConfigureAwait(false))
-            yield return (T)_schema.Deserialize(reader, pair);
+            yield return Read(pair, view);
     }
 
     /// <summary>Returns a page of records, in the order of their keys.</summary>
     /// <inheritdoc cref="TikvExtensions.ScanPageAsync"/>
     public async Task<Page<T>> PageAsync(
-        IKeyReader reader,
+        ITransactionalReader reader,
         TupleRange? range = null,
         string? continuationToken = null,
         ScanOptions? options = null,
@@ -156,26 +223,22 @@ public sealed class TikvTable<T>
     )
     {
         using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
-        var keys = Keys.RangeOf(TableKeys.Records, range);
-        var page = await view.ScanPageAsync(keys, continuationToken, options, cancellationToken).ConfigureAwait(false);
-        return new Page<T>(
-            page.Items.Select(pair => (T)_schema.Deserialize(view, pair)).ToList(),
-            page.ContinuationToken
-        );
+        var page = await view.ScanPageAsync(KeysOf(range), continuationToken, options, cancellationToken)
+            .ConfigureAwait(false);
+        return new Page<T>(page.Items.Select(pair => Read(pair, view)).ToList(), page.ContinuationToken);
     }
 
     /// <summary>Counts records in the stores. The time grows with their number.</summary>
     /// <inheritdoc cref="IKeyReader.CountAsync"/>
     public async Task<long> CountAsync(
-        IKeyReader reader,
+        ITransactionalReader reader,
         TupleRange? range = null,
         int? limit = null,
         CancellationToken cancellationToken = default
     )
     {
         using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
-        return await view.CountAsync(Keys.RangeOf(TableKeys.Records, range), limit, cancellationToken)
-            .ConfigureAwait(false);
+        return await view.CountAsync(KeysOf(range), limit, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Adds a record whose key must be absent.</summary>
@@ -184,26 +247,139 @@ public sealed class TikvTable<T>
     /// <exception cref="TableDefinitionException">The table has an index that this program doesn't declare.</exception>
     /// <exception cref="InvalidRequestException">The key has a null, or a key or the record is too long.</exception>
     public Task InsertAsync(ITransaction transaction, T record, CancellationToken cancellationToken = default) =>
-        StoreAsync(transaction, record, Op.Insert, cancellationToken);
+        BatchInsertAsync(transaction, [record], cancellationToken);
 
-    /// <summary>Adds a record, or replaces the one with its key.</summary>
+    /// <summary>Adds records whose keys must be absent. One request reads all their parents.</summary>
+    /// <inheritdoc cref="InsertAsync" path="/exception"/>
+    public Task BatchInsertAsync(
+        ITransaction transaction,
+        IEnumerable<T> records,
+        CancellationToken cancellationToken = default
+    ) => StoreAsync(transaction, records, Op.Insert, checkOld: null, cancellationToken);
+
+    /// <summary>
+    /// Adds a record, or replaces the one with its key. Stored members that the class lacks are kept.
+    /// </summary>
     /// <inheritdoc cref="InsertAsync" path="/exception"/>
     public Task PutAsync(ITransaction transaction, T record, CancellationToken cancellationToken = default) =>
-        StoreAsync(transaction, record, Op.Put, cancellationToken);
+        BatchPutAsync(transaction, [record], cancellationToken);
+
+    /// <summary>Puts records, with the requests of a single one. Of several with one key, the last is stored.</summary>
+    /// <inheritdoc cref="InsertAsync" path="/exception"/>
+    public Task BatchPutAsync(
+        ITransaction transaction,
+        IEnumerable<T> records,
+        CancellationToken cancellationToken = default
+    ) => StoreAsync(transaction, records, Op.Put, checkOld: null, cancellationToken);
+
+    /// <summary>Puts a record, if the stored one still has the version from <see cref="GetVersionedAsync"/>.</summary>
+    /// <returns>The new version.</returns>
+    /// <exception cref="VersionConflictException">The record has another version, or is absent.</exception>
+    /// <inheritdoc cref="InsertAsync" path="/exception"/>
+    public async Task<string> ReplaceAsync(
+        ITransaction transaction,
+        T record,
+        string version,
+        CancellationToken cancellationToken = default
+    )
+    {
+        ArgumentNullException.ThrowIfNull(version);
+        var values = await StoreAsync(transaction, [record], Op.Put, CheckVersion, cancellationToken)
+            .ConfigureAwait(false);
+        return VersionOf(values[0]);
+
+        void CheckVersion(Row? old)
+        {
+            if (old is null || VersionOf(old.Value) != version)
+                throw new VersionConflictException(
+                    $"the record of table {Name} was {(old is null ? "deleted" : "changed")} since version {version}"
+                );
+        }
+    }
 
     /// <summary>Deletes a record, and the children of cascading references. An absent record is not an error.</summary>
     /// <exception cref="ReferenceViolationException">Another reference has children.</exception>
     /// <exception cref="TxnTooLargeException">There are too many children: delete some of them first.</exception>
     /// <exception cref="TableDefinitionException">This program doesn't declare an index or a reference.</exception>
-    public async Task DeleteAsync(
+    public Task DeleteAsync(ITransaction transaction, TKey key, CancellationToken cancellationToken = default) =>
+        BatchDeleteAsync(transaction, [key], cancellationToken);
+
+    /// <summary>Deletes records, and the children of cascading references. Absent records are not an error.</summary>
+    /// <inheritdoc cref="DeleteAsync" path="/exception"/>
+    public async Task BatchDeleteAsync(
         ITransaction transaction,
-        TupleKey key,
+        IEnumerable<TKey> keys,
         CancellationToken cancellationToken = default
-    ) =>
+    )
+    {
+        var encoded = keys.Select(_schema.Encode).Distinct().ToList();
         await TableTransaction
             .Of(transaction)
-            .WriteAsync(plan => plan.DeleteAsync(_schema, key), cancellationToken)
+            .WriteAsync(
+                plan => new Cascade(plan, isCleared: null, cancellationToken).DeleteAsync(_schema, encoded),
+                cancellationToken
+            )
             .ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Deletes all records in small transactions, with the children of cascading references, however many they are.
+    /// The table keeps its indexes, and stays in use: records that are added meanwhile may remain.
+    /// </summary>
+    /// <param name="progress">Gets a report after each batch.</param>
+    /// <exception cref="ReferenceViolationException">
+    /// A record has children that stay. Records before it are deleted already.
+    /// </exception>
+    public Task<TableReport> ClearAsync(
+        ITransactionClient transactions,
+        IProgress<TableReport>? progress = null,
+        CancellationToken cancellationToken = default
+    ) => new DeletionJob(new(transactions, Name, progress, cancellationToken)).ClearAsync(_schema, partition: null);
+
+    /// <summary>Deletes the records of one partition, as <see cref="ClearAsync"/> does.</summary>
+    /// <exception cref="InvalidRequestException">The table has no partitions, or they have another type.</exception>
+    /// <inheritdoc cref="ClearAsync" path="/exception"/>
+    public Task<TableReport> DeletePartitionAsync(
+        ITransactionClient transactions,
+        TuplePart partition,
+        IProgress<TableReport>? progress = null,
+        CancellationToken cancellationToken = default
+    )
+    {
+        if (!Records.IsPartitioned)
+            throw new InvalidRequestException($"table {Name} has no partitions");
+        var encoded = TupleKey.FromParts([_schema.EncodePartition(partition)]);
+        return new DeletionJob(new(transactions, Name, progress, cancellationToken)).ClearAsync(_schema, encoded);
+    }
+
+    /// <summary>
+    /// Activates the migrations that this program declares, while the table is in use. Programs without them are
+    /// refused from then on, so deploy first. The call reads all records before it changes anything, and afterwards
+    /// rebuilds the indexes whose values have changed. It resumes an unfinished call, and returns at once if nothing is
+    /// left to do. It also gives a table whose definition was deleted a new one.
+    /// </summary>
+    /// <param name="progress">Gets a report after each transaction. A record counts once for each pass.</param>
+    /// <exception cref="UnreadableValueException">A migration fails for a record, or changes its key.</exception>
+    /// <exception cref="IndexBuildException">The new values have duplicates or orphans.</exception>
+    public Task<TableReport> MigrateAsync(
+        ITransactionClient transactions,
+        IProgress<TableReport>? progress = null,
+        CancellationToken cancellationToken = default
+    ) => new MigrationJob(new(transactions, Name, progress, cancellationToken), _schema).MigrateAsync();
+
+    /// <summary>
+    /// Stores all older records, of all partitions, in the form of the newest migration, while the table is in use.
+    /// Reads then no longer convert them, and programs can drop the steps. It resumes an unfinished call.
+    /// </summary>
+    /// <param name="progress">Gets a report after each transaction.</param>
+    /// <exception cref="TableDefinitionException">
+    /// The migration is not active: see <see cref="MigrateAsync"/>.
+    /// </exception>
+    public Task<TableReport> RewriteAsync(
+        ITransactionClient transactions,
+        IProgress<TableReport>? progress = null,
+        CancellationToken cancellationToken = default
+    ) => new MigrationJob(new(transactions, Name, progress, cancellationToken), _schema).RewriteAsync();
 
     /// <summary>
     /// Removes an index or a reference while the table is in use, so that programs need not declare it any more. This
@@ -214,13 +390,14 @@ public sealed class TikvTable<T>
     public Task<bool> DropIndexAsync(
         ITransactionClient transactions,
         string name,
-        IProgress<IndexReport>? progress = null,
+        IProgress<TableReport>? progress = null,
         CancellationToken cancellationToken = default
     )
     {
         ArgumentNullException.ThrowIfNull(name);
-        var names = name.Contains('.') ? name.Split('.', 2) : [Name, name];
-        return new IndexJob(TableCatalog.Of(transactions), names[0], names[1], progress, cancellationToken).DropAsync();
+        if (name.Split('.', 2) is not [var child, var reference])
+            return new IndexJob(new(transactions, Name, progress, cancellationToken), name).DropAsync();
+        return new IndexJob(new(transactions, child, progress, cancellationToken), reference).DropReferenceAsync(Name);
     }
 
     /// <summary>Follows the changes of records. The options cannot ask for raw keys, or for keys only.</summary>
@@ -235,9 +412,12 @@ public sealed class TikvTable<T>
     {
         if (options is { Raw: true } or { KeysOnly: true })
             throw new InvalidRequestException("the watch of a table returns records: don't set Raw or KeysOnly");
-        var keys = Keys.RangeAround(TableKeys.Records, range);
+        var keys = SpansPartitions(range) ? Records.Bounds : KeysOf(range);
+        var catalog = TableCatalog.Of(client.Transactions);
         await foreach (var update in client.WatchAsync(keys, options, cancellationToken).ConfigureAwait(false))
         {
+            if (update.Changes.Count > 0)
+                await catalog.CheckReaderAsync(_schema, snapshot: null, cancellationToken).ConfigureAwait(false);
             var changes = update.Changes.Select(ToRecordChange).OfType<RecordChange<T>>().ToList();
             yield return new(update.Kind, changes, update.Cursor)
             {
@@ -250,45 +430,102 @@ public sealed class TikvTable<T>
         {
             if (change.Kind == ChangeKind.DeleteRange)
                 throw HistoryLostException.After(change.CommitTimestamp, "a range of the table's keys was deleted");
-            if (Keys.Parse(TableKeys.Records, change.Key) is not { } key)
+            if (Records.Parse(change.Key) is not { } key)
                 return null;
             var record = change.Kind == ChangeKind.Put ? Read(change.Value) : null;
             return new RecordChange<T>(key, record, Read(change.PreviousValue), change.CommitTimestamp);
 
-            T? Read(TikvBytes? value) => TikvExtensions.ToObject<T>(client.Transactions, change.Key, value?.ToArray());
+            T? Read(TikvBytes? value) =>
+                value is null
+                    ? null
+                    : (T)_schema.Read(key, value.Value.ToArray(), client.Transactions.Serializer).Record;
         }
     }
 
-    private static Func<T, IEnumerable<TupleKey>> One(Func<T, TupleKey> value)
+    private static Func<T, IEnumerable<TValue>> One<TValue>(Func<T, TValue> value)
     {
         ArgumentNullException.ThrowIfNull(value);
         return record => [value(record)];
     }
 
-    private static Func<object, IEnumerable<TupleKey>> Untyped(Func<T, IEnumerable<TupleKey>> values)
+    private static Func<object, IEnumerable<object?>> Untyped<TValue>(Func<T, IEnumerable<TValue>?> values)
     {
         ArgumentNullException.ThrowIfNull(values);
-        return record => values((T)record);
+        return record => values((T)record)?.Cast<object?>() ?? [];
     }
 
-    private ValueTask<TableReader> OpenAsync(IKeyReader reader, CancellationToken cancellation) =>
+    private static string VersionOf(byte[] value) => Convert.ToHexStringLower(SHA256.HashData(value).AsSpan(..16));
+
+    private IndexSchema Declare(IndexSchema index)
+    {
+        _schema.Add(index);
+        return index;
+    }
+
+    private TikvIndex<T> DeclareReference<TParent, TParentKey, TValue>(
+        string name,
+        TikvTable<TParent, TParentKey> parent,
+        Func<T, IEnumerable<TValue>?> parentKeys,
+        OnDelete onDelete
+    )
+        where TParent : class
+        where TParentKey : notnull
+    {
+        ArgumentNullException.ThrowIfNull(parent);
+        var reference = new IndexSchema(_schema, name, typeof(TParentKey), Untyped(parentKeys), parent._schema)
+        {
+            Cascades = onDelete == OnDelete.Cascade,
+        };
+        return new(Declare(reference), partition: []);
+    }
+
+    private bool SpansPartitions(TupleRange? range) =>
+        Records.IsPartitioned && range is not ({ HasLeading: true } or { HasBounds: true });
+
+    private KeyRange KeysOf(TupleRange? range)
+    {
+        if (Records.IsPartitioned && range is not { HasLeading: true })
+            throw new InvalidRequestException($"table {Name} is partitioned: begin the range with the partition");
+        return (range ?? TupleRange.All).KeysIn(Records, _schema.KeyType, partition: []);
+    }
+
+    private ValueTask<TableReader> OpenAsync(ITransactionalReader reader, CancellationToken cancellation) =>
         TableReader.OpenAsync(reader, _schema, index: null, cancellation);
 
-    private async Task StoreAsync(ITransaction transaction, T record, Op op, CancellationToken cancellation)
+    private T Read(Pair pair, TableReader view) =>
+        (T)_schema.Read(Records.Parse(pair.Key) ?? default, pair.Value, view.Serializer).Record;
+
+    private async Task<Row?> GetRowAsync(ITransactionalReader reader, TKey key, CancellationToken cancellation)
+    {
+        var encoded = _schema.Encode(key);
+        using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
+        var value = await view.GetAsync(_schema.StoredKeyOf(encoded), cancellation).ConfigureAwait(false);
+        return value is null ? null : _schema.Read(encoded, value, view.Serializer);
+    }
+
+    /// <inheritdoc cref="WritePlan.StoreAsync"/>
+    private async Task<List<byte[]>> StoreAsync(
+        ITransaction transaction,
+        IEnumerable<T> records,
+        Op op,
+        Action<Row?>? checkOld,
+        CancellationToken cancellation
+    )
     {
         var tables = TableTransaction.Of(transaction);
-        var given = new Row(KeyOf(record), record, transaction.Serializer.Serialize(record));
-        if (given.Key == default || given.Key.Decode().Contains(null))
-            throw new InvalidRequestException($"the key {given.Key} of table {Name} is empty or contains a null");
-        // Later writes compute the entries to delete from the stored record, so it must have the same ones.
-        var copy = (T)_schema.Deserialize(transaction, new Pair(Keys.RecordKeyOf(given.Key).ToArray(), given.Value));
-        var row = new Row(KeyOf(copy), copy, given.Value);
-        var unstable = _schema.Indexes.Find(index => !index.ValuesOf(row).ToHashSet().SetEquals(index.ValuesOf(given)));
-        if (row.Key != given.Key || unstable is not null)
-            throw new InvalidOperationException(
-                $"the function of {unstable?.ToString() ?? $"table {Name}"} has another result for the stored copy of "
-                    + $"record {given.Key}: it must depend only on members that are stored"
-            );
-        await tables.WriteAsync(plan => plan.StoreAsync(_schema, row, op), cancellation).ConfigureAwait(false);
+        var rows = records.Select(ToRow).ToList();
+        if (op == Op.Put && rows.Count > 1)
+            rows = [.. Enumerable.Reverse(rows).DistinctBy(row => row.Key)];
+        List<byte[]> values = [];
+        await tables
+            .WriteAsync(
+                async plan => values = await plan.StoreAsync(_schema, rows, op, checkOld).ConfigureAwait(false),
+                cancellation
+            )
+            .ConfigureAwait(false);
+        return values;
+
+        Row ToRow(T record) =>
+            _schema.ToRow(record ?? throw new ArgumentNullException(nameof(record)), transaction.Serializer);
     }
 }

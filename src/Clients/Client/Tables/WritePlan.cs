@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Client.Tables;
 
 /// <summary>
-/// Collects the keys that one insert, put or delete changes. The transaction gets none of them before all checks have
+/// Collects the keys that one call inserts, puts or deletes. The transaction gets none of them before all checks have
 /// passed. One caller at a time.
 /// </summary>
 internal sealed class WritePlan(TableTransaction tables, CancellationToken cancellation)
@@ -14,59 +14,75 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
     private readonly List<KeyRange> _requiredReads = [];
 
     /// <summary>Deleted unique entries of incomplete indexes. Each may belong to a duplicate of its record.</summary>
-    private readonly List<IndexEntry> _doubtful = [];
+    private readonly List<IndexEntry> _possiblyForeign = [];
     private long _bytes;
 
+    public TableTransaction Tables => tables;
+
+    public bool Writes(TableSchema table, TupleKey key) => _writes.ContainsKey(table.StoredKeyOf(key));
+
+    public void RequireUnchanged(KeyRange range) => _requiredReads.Add(range);
+
     /// <param name="op">Put or Insert.</param>
-    public async Task StoreAsync(TableSchema table, Row row, Op op)
+    /// <param name="checkOld">Gets each record that is replaced, or null; may throw.</param>
+    /// <returns>The stored value of each row.</returns>
+    public async Task<List<byte[]>> StoreAsync(TableSchema table, List<Row> rows, Op op, Action<Row?>? checkOld = null)
     {
-        var definition = await tables.OpenAsync(table, cancellation).ConfigureAwait(false);
-        var needsOld = op == Op.Put && definition.Indexes.Count > 0;
-        var old = needsOld ? await ReadForUpdateAsync(table, row.Key).ConfigureAwait(false) : null;
-        Add(new KeyWrite(op, table.Keys.RecordKeyOf(row.Key), row.Value));
-        var added = ChangeEntries(table, definition, old, row);
-        // A record may be its own parent.
-        var references = added.FindAll(entry => entry.ParentKey is { } parent && !_writes.ContainsKey(parent));
-        if (references.Count > 0)
-            await RequireParentsAsync(references).ConfigureAwait(false);
-    }
-
-    public async Task DeleteAsync(TableSchema table, TupleKey key)
-    {
-        var cascading = new Queue<(IndexSchema Reference, TupleKey Parent)>();
-        var refusing = new Queue<(IndexSchema Reference, TupleKey Parent)>();
-        await RemoveAsync(table, key, old: null).ConfigureAwait(false);
-        await VisitChildrenAsync(cascading, (reference, _, child) => RemoveAsync(reference.Table, child.Key, child))
-            .ConfigureAwait(false);
-        // These come last, because a cascade may delete their children.
-        await VisitChildrenAsync(refusing, Refuse).ConfigureAwait(false);
-
-        async Task RemoveAsync(TableSchema from, TupleKey removed, Row? old)
+        var rules = await tables.OpenAsync(table, cancellation).ConfigureAwait(false);
+        var needsOld =
+            op == Op.Put && (rules.Definition.Indexes.Count > 0 || rules.LacksMembers || checkOld is not null);
+        var olds = needsOld
+            ? await ReadForUpdateAsync(table, rows.ConvertAll(row => row.Key)).ConfigureAwait(false)
+            : null;
+        var values = new List<byte[]>();
+        var added = new List<IndexEntry>();
+        foreach (var (i, row) in rows.Index())
         {
-            var definition = await tables.OpenAsync(from, cancellation).ConfigureAwait(false);
-            if (definition.Indexes.Count > 0)
-                old ??= await ReadForUpdateAsync(from, removed).ConfigureAwait(false);
-            Add(new KeyWrite(Op.Del, from.Keys.RecordKeyOf(removed)));
-            ChangeEntries(from, definition, old, after: null);
-            foreach (var reference in definition.ChildrenOf(from))
-                (reference.Cascades ? cascading : refusing).Enqueue((reference, removed));
+            checkOld?.Invoke(olds![i]);
+            values.Add(rules.Encode(row, olds?[i]));
+            Add(new KeyWrite(op, table.StoredKeyOf(row.Key), values[i]));
+            added.AddRange(ChangeEntries(table, rules.Definition, olds?[i], row));
         }
 
-        static Task Refuse(IndexSchema reference, TupleKey parent, Row child) =>
-            throw new ReferenceViolationException(
-                $"record {parent} of table {reference.Parent!.Name} cannot be deleted, because {child.Key} names it in "
-                    + $"{reference}: delete its children first, or declare the reference with OnDelete.Cascade",
-                reference.Table.Name,
-                reference.Name,
-                parent
-            );
+        // These come after all deletions, so that one record can take over the unique value of another.
+        await SpareForeignEntriesAsync().ConfigureAwait(false);
+        foreach (var entry in added)
+        {
+            if (entry.IsTooLong)
+                throw new InvalidRequestException(entry.TooLongError);
+            Add(new KeyWrite(entry.IsUnique ? Op.Insert : Op.Put, entry.Key, entry.ToStoredValue()));
+        }
+
+        // A parent may be one of the rows.
+        var references = added.FindAll(entry => entry.ParentKey is { } parent && !_writes.ContainsKey(parent));
+        if (references.Count > 0)
+            await RequireParentsAsync([.. references.DistinctBy(entry => (entry.Index, entry.Value))])
+                .ConfigureAwait(false);
+        return values;
+    }
+
+    /// <summary>Deletes records with their entries, but not their children.</summary>
+    /// <param name="rows">The records, if the caller has read them.</param>
+    /// <returns>The references to the table.</returns>
+    public async Task<List<IndexSchema>> RemoveAsync(TableSchema table, List<TupleKey> keys, IReadOnlyList<Row?>? rows)
+    {
+        var definition = (await tables.OpenAsync(table, cancellation).ConfigureAwait(false)).Definition;
+        if (definition.Indexes.Count > 0)
+            rows ??= await ReadForUpdateAsync(table, keys).ConfigureAwait(false);
+        foreach (var (i, key) in keys.Index())
+        {
+            Add(new KeyWrite(Op.Del, table.StoredKeyOf(key)));
+            ChangeEntries(table, definition, rows?[i], after: null);
+        }
+
+        return definition.ChildrenOf(table);
     }
 
     public async Task ApplyAsync()
     {
-        if (_doubtful.Count > 0)
-            await SpareForeignEntriesAsync().ConfigureAwait(false);
-        await _transaction.WriteAllAsync(_writes.Values, cancellation).ConfigureAwait(false);
+        await SpareForeignEntriesAsync().ConfigureAwait(false);
+        if (_writes.Count > 0)
+            await _transaction.WriteAllAsync(_writes.Values, cancellation).ConfigureAwait(false);
         _requiredReads.ForEach(_transaction.RequireUnchanged);
     }
 
@@ -85,21 +101,30 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
 
     private void Add(KeyWrite write)
     {
+        if (write.Op == Op.Insert && _writes.TryGetValue(write.Key, out var earlier))
+        {
+            if (earlier.Op != Op.Del)
+                throw tables.Explain(new KeyExistsException("the call writes a key twice", write.Key.ToArray()));
+            write = write with { Op = Op.Put };
+        }
+
         _writes[write.Key] = write;
         _bytes += write.Key.Length + write.Value.Length;
         // A cascade may be far larger than the memory.
         _transaction.CheckLimits(_writes.Count, _bytes);
     }
 
-    private async Task<Row?> ReadForUpdateAsync(TableSchema table, TupleKey key)
+    private async Task<List<Row?>> ReadForUpdateAsync(TableSchema table, List<TupleKey> keys)
     {
         if (_transaction.IsPessimistic)
-            await _transaction.LockAsync(table.Keys.RecordKeyOf(key), wait: null, cancellation).ConfigureAwait(false);
-        var rows = await table.LoadAsync(_transaction, [key], cancellation).ConfigureAwait(false);
-        return rows[0];
+            await _transaction
+                .LockAsync(keys.ConvertAll(table.StoredKeyOf), wait: null, cancellation)
+                .ConfigureAwait(false);
+        return await table.LoadAsync(_transaction, keys, cancellation).ConfigureAwait(false);
     }
 
-    /// <returns>The added entries.</returns>
+    /// <summary>Deletes the entries that a record no longer has.</summary>
+    /// <returns>The entries to add.</returns>
     private List<IndexEntry> ChangeEntries(TableSchema table, TableDefinition definition, Row? before, Row? after)
     {
         if (before is not null)
@@ -116,22 +141,15 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
                 Add(new KeyWrite(Op.Del, entry.Key));
                 tables.NoteChanged(entry);
                 if (!stored.IsComplete && entry.IsUnique)
-                    _doubtful.Add(entry);
+                    _possiblyForeign.Add(entry);
             }
 
             if (stored.AddsEntries)
                 added.AddRange(newEntries.Except(oldEntries));
         }
 
-        foreach (var entry in added)
-        {
-            if (entry.IsTooLong)
-                throw new InvalidRequestException(entry.TooLongError);
-            Add(new KeyWrite(entry.IsUnique ? Op.Insert : Op.Put, entry.Key, entry.ToStoredValue()));
-            if (before is not null)
-                tables.NoteChanged(entry);
-        }
-
+        if (before is not null)
+            added.ForEach(tables.NoteChanged);
         return added;
     }
 
@@ -149,72 +167,29 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
                     reference.Name,
                     entry.Value
                 );
-            await tables.YieldToDeletionAsync(reference.Parent!, entry.Value, cancellation).ConfigureAwait(false);
+            await tables.CheckParentAsync(entry, cancellation).ConfigureAwait(false);
         }
 
         _requiredReads.AddRange(keys.Select(KeyRange.Key));
     }
 
-    /// <summary>Visits the children that this plan doesn't delete yet. A visit may add to the queue.</summary>
-    private async Task VisitChildrenAsync(
-        Queue<(IndexSchema Reference, TupleKey Parent)> parents,
-        Func<IndexSchema, TupleKey, Row, Task> visit
-    )
-    {
-        while (parents.Count > 0)
-        {
-            var count = Math.Min(parents.Count, _transaction.Context.Options.MaxParallelShares);
-            var searches = Enumerable.Range(0, count).Select(_ => parents.Dequeue()).ToList();
-            var scans = searches.ConvertAll(s => ScanChildren(s.Reference, s.Parent).GetAsyncEnumerator(cancellation));
-            try
-            {
-                // Most scans have a single page, so they share their round trips.
-                var found = await Task.WhenAll(scans.Select(scan => scan.MoveNextAsync().AsTask()))
-                    .ConfigureAwait(false);
-                foreach (var ((reference, parent), scan, hasChildren) in searches.Zip(scans, found))
-                {
-                    for (var hasNext = hasChildren; hasNext; hasNext = await scan.MoveNextAsync().ConfigureAwait(false))
-                    {
-                        if (!_writes.ContainsKey(reference.Table.Keys.RecordKeyOf(scan.Current.Key)))
-                            await visit(reference, parent, scan.Current).ConfigureAwait(false);
-                    }
-                }
-            }
-            finally
-            {
-                foreach (var scan in scans)
-                    await scan.DisposeAsync().ConfigureAwait(false);
-            }
-        }
-    }
-
-    private IAsyncEnumerable<Row> ScanChildren(IndexSchema reference, TupleKey parent)
-    {
-        var range = reference.Table.Keys.RangeOf(reference.Section, parent);
-        _requiredReads.Add(range);
-        tables.NoteDeletedParent(reference.Parent!, parent);
-        // The range also has the children of parents with longer keys, and those that name no parent.
-        return reference
-            .ScanAsync(_transaction, range, options: null, cancellation)
-            .Where(child =>
-                reference.EntriesOf(child).Exists(entry => entry.Value == parent && entry.ParentKey is not null)
-            );
-    }
-
     /// <summary>Rewrites the entries of other records, so that the commit still conflicts with a build.</summary>
     private async Task SpareForeignEntriesAsync()
     {
+        if (_possiblyForeign.Count == 0)
+            return;
         var values = await _transaction
-            .BatchGetAsync(_doubtful.ConvertAll(entry => entry.Key), cancellation)
+            .BatchGetAsync(_possiblyForeign.ConvertAll(entry => entry.Key), cancellation)
             .ConfigureAwait(false);
-        var deleted = _doubtful.ToHashSet();
-        foreach (var (entry, value) in _doubtful.Zip(values))
+        var deleted = _possiblyForeign.ToHashSet();
+        foreach (var (entry, value) in _possiblyForeign.Zip(values))
         {
-            if (value is null)
+            if (value is null || entry.Index.OwnerOf(new Pair(entry.Key.ToArray(), value)) is not { } owner)
                 continue;
-            var owner = entry.Index.OwnerOf(new Pair(entry.Key.ToArray(), value));
             if (!deleted.Contains(entry with { Owner = owner }))
                 Add(new KeyWrite(Op.Put, entry.Key, value));
         }
+
+        _possiblyForeign.Clear();
     }
 }

@@ -17,7 +17,7 @@ namespace TiKvActors.Client;
 /// running at a rollback or at the disposal fail with an <see cref="InvalidOperationException"/>.
 /// </para>
 /// </summary>
-public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
+public interface ITransaction : ITransactionalReader, IAsyncDisposable, IDisposable
 {
     /// <summary>
     /// The timestamp that identifies the transaction, for example in errors of other transactions. In

@@ -11,7 +11,7 @@ namespace TiKvActors.Client;
 /// committing the key. A batch or a scan takes a new <see cref="ISnapshot"/>. All can fail as a snapshot's reads do.
 /// </para>
 /// </summary>
-public interface ITransactionClient : IKeyReader
+public interface ITransactionClient : ITransactionalReader
 {
     /// <summary>
     /// Runs a transaction and commits it. Its snapshot is taken at its first read. If the transaction conflicts with

@@ -73,7 +73,9 @@ internal sealed class RetryPolicy(TxnContext context, Call call, bool isPessimis
             await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
         if (keepsTicket)
             return;
-        _ticket = await context.Conflicts.EnterAsync(lost.QueueKey, call.Remaining, call.Cancellation).ConfigureAwait(false)
+        _ticket = await context
+            .Conflicts.EnterAsync(lost.QueueKey, call.Remaining, call.Cancellation)
+            .ConfigureAwait(false)
             ?? throw failure;
     }
 

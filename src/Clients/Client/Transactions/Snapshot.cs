@@ -11,7 +11,9 @@ namespace TiKvActors.Client.Transactions;
 /// The timestamp to read at. 0: the first read determines it and holds it in <see cref="ServiceSafePointUpdater"/>;
 /// the transaction that owns the snapshot releases it.
 /// </param>
-internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOptions? options = null) : ISnapshot, IClientReader
+internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOptions? options = null)
+    : ISnapshot,
+        IClientReader
 {
     /// <summary>The estimated size of a key in a request, in addition to its bytes.</summary>
     private const int KeyOverheadBytes = 16;

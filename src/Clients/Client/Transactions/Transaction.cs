@@ -190,8 +190,7 @@ internal sealed class Transaction : ILayeredTransaction
         }
 
         if (_isPessimistic)
-            await _locks.LockAsync(requestKeys, LockPurpose.Write, wait: null, cancellationToken)
-                .ConfigureAwait(false);
+            await _locks.LockAsync(requestKeys, LockPurpose.Write, wait: null, cancellationToken).ConfigureAwait(false);
         using (_lifetime.EnterIfOpen())
             _writes.DeleteAll(requestKeys);
         return requestKeys.Count;
@@ -443,7 +442,8 @@ internal sealed class Transaction : ILayeredTransaction
         var mutations = writes.Select(ToMutation).ToList();
         using var head = await _calls.EnterAsync(cancellationToken).ConfigureAwait(false);
         if (_isPessimistic)
-            await _locks.LockAsync(mutations.ConvertAll(m => m.Key), LockPurpose.Write, wait: null, cancellationToken)
+            await _locks
+                .LockAsync(mutations.ConvertAll(m => m.Key), LockPurpose.Write, wait: null, cancellationToken)
                 .ConfigureAwait(false);
         using (_lifetime.EnterIfOpen())
         {
@@ -653,7 +653,8 @@ internal sealed class Transaction : ILayeredTransaction
         var bytes = ByteString.CopyFrom(value.Span);
         using var head = await _calls.EnterAsync(cancellationToken).ConfigureAwait(false);
         if (_isPessimistic)
-            await _locks.LockAsync([requestKey], LockPurpose.Write, wait: null, cancellationToken)
+            await _locks
+                .LockAsync([requestKey], LockPurpose.Write, wait: null, cancellationToken)
                 .ConfigureAwait(false);
         using (_lifetime.EnterIfOpen())
             write(_writes, requestKey, bytes);

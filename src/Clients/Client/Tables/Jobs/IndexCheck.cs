@@ -6,27 +6,38 @@ namespace TiKvActors.Client.Tables;
 /// </summary>
 internal sealed class IndexCheck(IndexSchema index, bool repair, CancellationToken cancellation)
 {
-    public async Task<IndexReport> FindStaleAsync(ITransaction transaction, List<Pair> pairs)
+    /// <summary>A batch of records ends when they have this many entries.</summary>
+    private const int MaxBatchEntries = 4 * TableJob.MaxBatchKeys;
+
+    public async Task<TableReport> FindStaleAsync(ITransaction transaction, List<Pair> pairs)
     {
-        var entries = pairs.FindAll(pair => index.Table.Keys.PartsOf(index.Section, pair.Key) is not null);
+        var entries = pairs.FindAll(index.Section.Contains);
         var rows = await index.LoadAsync(transaction, entries, cancellation).ConfigureAwait(false);
         var stale = entries.Where((_, i) => rows[i] is null).ToList();
         foreach (var entry in repair ? stale : [])
             await transaction.DeleteAsync(entry.Key, cancellation).ConfigureAwait(false);
-        return new IndexReport { StaleEntries = stale.Count };
+        return new TableReport { StaleEntries = stale.Count };
     }
 
-    public async Task<IndexReport> FindMissingAsync(ITransaction transaction, List<Pair> pairs)
+    /// <param name="pairs">Loses the records that don't fit into this batch.</param>
+    public async Task<TableReport> FindMissingAsync(ITransaction transaction, List<Pair> pairs)
     {
-        var rows = new List<Row>();
-        foreach (var pair in pairs)
+        var entries = new List<IndexEntry>();
+        var records = 0;
+        var taken = 0;
+        while (taken < pairs.Count && entries.Count < MaxBatchEntries)
         {
-            if (index.Table.Keys.Parse(TableKeys.Records, pair.Key) is { } key)
-                rows.Add(new Row(key, index.Table.Deserialize(transaction, pair), pair.Value));
+            var pair = pairs[taken++];
+            if (index.Table.Keys.Records.Parse(pair.Key) is not { } key)
+                continue;
+            var row = index.Table.Read(key, pair.Value, transaction.Serializer);
+            index.CheckStable(row, index.Table.Read(key, pair.Value, transaction.Serializer));
+            entries.AddRange(index.EntriesOf(row));
+            records++;
         }
 
+        pairs.RemoveRange(taken, pairs.Count - taken);
         // The transaction keeps what it has read, so the gets below need no requests.
-        var entries = rows.SelectMany(index.EntriesOf).ToList();
         var keys = entries.Where(entry => !entry.IsTooLong).SelectMany(entry => new[] { entry.Key, entry.ParentKey });
         await transaction.BatchGetAsync([.. keys.OfType<TikvBytes>().Distinct()], cancellation).ConfigureAwait(false);
         var violations = new List<IndexViolation>();
@@ -40,9 +51,9 @@ internal sealed class IndexCheck(IndexSchema index, bool repair, CancellationTok
                 missing++;
         }
 
-        return new IndexReport
+        return new TableReport
         {
-            Records = rows.Count,
+            Records = records,
             MissingEntries = missing,
             ViolationCount = violations.Count,
             Violations = violations,

@@ -1,11 +1,11 @@
 namespace TiKvActors.Client;
 
-/// <summary>What a call that builds, verifies or drops an index has found so far.</summary>
-public sealed record IndexReport
+/// <summary>What a call that works through a whole table or index has done so far.</summary>
+public sealed record TableReport
 {
     private const int MaxViolations = 1000;
 
-    /// <summary>The number of records that this call has checked.</summary>
+    /// <summary>The number of records that this call has checked, rewritten or deleted, without cascades.</summary>
     public long Records { get; init; }
 
     /// <summary>The number of entries that were missing. A build or a repair has added them.</summary>
@@ -20,11 +20,13 @@ public sealed record IndexReport
     /// <summary>The first 1,000 of them.</summary>
     public IReadOnlyList<IndexViolation> Violations { get; init; } = Array.Empty<IndexViolation>();
 
+    internal long Differences => MissingEntries + StaleEntries + ViolationCount;
+
     /// <summary>Returns the numbers as a line for a log.</summary>
     public override string ToString() =>
         $"{Records} records, {MissingEntries} missing and {StaleEntries} stale entries, {ViolationCount} violations";
 
-    internal IndexReport Add(IndexReport other) =>
+    internal TableReport Add(TableReport other) =>
         new()
         {
             Records = Records + other.Records,

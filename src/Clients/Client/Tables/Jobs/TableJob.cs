@@ -1,0 +1,128 @@
+using TiKvActors.Client.Reads;
+
+namespace TiKvActors.Client.Tables;
+
+/// <summary>
+/// One call that works through a table in small transactions, each with a lease on the definition. Each step begins
+/// with the stored state, so a job can end anywhere, and several can run at once. See docs/internals/tables.md.
+/// </summary>
+internal sealed class TableJob(
+    ITransactionClient transactions,
+    string table,
+    IProgress<TableReport>? progress,
+    CancellationToken cancellation
+)
+{
+    public const int MaxBatchKeys = 512;
+    private const int MaxBatchBytes = 1 << 20;
+
+    public TableCatalog Catalog { get; } = TableCatalog.Of(transactions);
+
+    public string Table => table;
+
+    public CancellationToken Cancellation => cancellation;
+
+    public TableReport Report { get; set; } = new();
+
+    /// <returns>Null if the table doesn't exist.</returns>
+    public Task<DefinitionLease?> ReadDefinitionAsync() => Catalog.ReadLatestAsync(table, cancellation);
+
+    public Task EditAsync(Func<DefinitionEditor, Task> edit) => Catalog.EditAsync(edit, cancellation);
+
+    /// <summary>Waits until no transaction can commit that relies on an earlier definition.</summary>
+    public Task WaitForOlderLeasesAsync(DefinitionLease lease) => Catalog.WaitUntilAsync(lease.End, cancellation);
+
+    public void AddToReport(TableReport done)
+    {
+        Report = Report.Add(done);
+        progress?.Report(Report);
+    }
+
+    /// <summary>Like <see cref="ForEachBatchAsync"/>, but begins where an earlier job has ended.</summary>
+    /// <param name="checkpoint">The key that holds the position. The caller deletes it.</param>
+    public async Task<bool> ResumeAsync(
+        TupleKey checkpoint,
+        KeyRange range,
+        Func<TableDefinition, bool> isCurrent,
+        Func<ITransaction, List<Pair>, Task<TableReport>> work
+    )
+    {
+        if (await Catalog.Client.GetAsync(checkpoint, cancellation).ConfigureAwait(false) is { } position)
+            range = ContinuationToken.RestAfter(range, position);
+        return await ForEachBatchAsync(range, isCurrent, RunAndNoteAsync).ConfigureAwait(false);
+
+        async Task<TableReport> RunAndNoteAsync(ITransaction transaction, List<Pair> pairs)
+        {
+            var found = await work(transaction, pairs).ConfigureAwait(false);
+            // The next job must see each violation again.
+            if (Report.ViolationCount + found.ViolationCount == 0)
+                await transaction.PutAsync(checkpoint, pairs[^1].Key, cancellation).ConfigureAwait(false);
+            return found;
+        }
+    }
+
+    /// <param name="isCurrent">Returns whether the work still makes sense.</param>
+    /// <param name="work">May remove pairs from the end, but not the first. They become part of the next batch.</param>
+    /// <returns>False if the work has stopped, because another job has changed the definition.</returns>
+    /// <exception cref="TxnTooLargeException">The work for a single pair exceeds the limits.</exception>
+    public async Task<bool> ForEachBatchAsync(
+        KeyRange range,
+        Func<TableDefinition, bool> isCurrent,
+        Func<ITransaction, List<Pair>, Task<TableReport>> work
+    )
+    {
+        var limit = MaxBatchKeys;
+        while (true)
+        {
+            var mayContinue = false;
+            List<Pair> pairs = [];
+            TableReport? done = null;
+            try
+            {
+                await Catalog.RunAsync(RunBatchAsync, cancellation).ConfigureAwait(false);
+            }
+            catch (TxnTooLargeException) when (pairs.Count > 1)
+            {
+                limit = pairs.Count / 2;
+                continue;
+            }
+
+            if (done is null)
+                return mayContinue;
+            AddToReport(done);
+            range = ContinuationToken.RestAfter(range, pairs[^1].Key);
+            limit = Math.Min(MaxBatchKeys, 2 * pairs.Count);
+
+            async Task RunBatchAsync(ITransaction transaction)
+            {
+                // After a conflict with the application, a smaller batch has a better chance.
+                if (pairs.Count > 1)
+                    limit = pairs.Count / 2;
+                done = null;
+                pairs = await ReadBatchAsync(transaction, range, limit).ConfigureAwait(false);
+                var lease = await ReadDefinitionAsync().ConfigureAwait(false);
+                mayContinue = lease is not null && isCurrent(lease.Definition);
+                if (!mayContinue || pairs.Count == 0)
+                    return;
+                await TableTransaction.Of(transaction).RelyOnAsync(table, lease!, cancellation).ConfigureAwait(false);
+                done = await work(transaction, pairs).ConfigureAwait(false);
+            }
+        }
+    }
+
+    private async Task<List<Pair>> ReadBatchAsync(ITransaction transaction, KeyRange range, int limit)
+    {
+        var pairs = new List<Pair>();
+        var bytes = 0;
+        var scan = transaction.ScanAsync(range, new ScanOptions { Limit = limit }, cancellation);
+        await foreach (var pair in scan.ConfigureAwait(false))
+        {
+            pairs.Add(pair);
+            bytes += pair.Key.Length + pair.Value.Length;
+            if (bytes >= MaxBatchBytes)
+                break;
+        }
+
+        return pairs;
+    }
+}

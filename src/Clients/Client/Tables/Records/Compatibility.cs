@@ -1,0 +1,248 @@
+using System.Text.Json.Nodes;
+
+namespace TiKvActors.Client.Tables;
+
+/// <summary>
+/// Decides what a program may do with a table, by comparing its declaration with a stored definition. Until its
+/// migrations are active, it writes the form that older programs read. Immutable. See docs/internals/tables.md.
+/// </summary>
+internal sealed class Compatibility
+{
+    private readonly TableSchema _table;
+    private readonly TableDefinition _definition;
+    private readonly ITikvSerializer _serializer;
+    private readonly RecordShape? _own;
+
+    /// <summary>The steps of the program's migrations that are not active yet.</summary>
+    private readonly List<MigrationStep> _pending = [];
+
+    /// <summary>Null unless the class lacks stored members.</summary>
+    private readonly UnknownMembers? _unknown;
+
+    /// <summary>The program's shape in the active form.</summary>
+    private readonly RecordShape? _written;
+
+    public Compatibility(TableSchema table, TableDefinition definition, ITikvSerializer serializer)
+    {
+        _table = table;
+        _definition = definition;
+        _serializer = serializer;
+        _own = table.ShapeFor(serializer);
+        ReadError = definition.Defect ?? CheckKey() ?? CheckMigrations();
+        if (ReadError is not null || _own is null)
+            return;
+        _pending = table.Codec.StepsBetween(definition.Migration, table.Codec.Newest);
+        var stored = definition.Shape ?? new RecordShape();
+        MigratedShape = stored.Copy();
+        ReadError = Migrate(MigratedShape) ?? CheckShape(MigratedShape);
+        if (ReadError is not null)
+            return;
+        _written = _own.Copy();
+        PendingError = Revert(_written) ?? CheckIndexes(stored);
+        if (PendingError is not null)
+            return;
+
+        var difference = new ShapeDifference(stored, _written);
+        NewMembers = difference.Added;
+        if (difference.Missing.Count > 0)
+            _unknown = new UnknownMembers(difference.Missing, stored);
+        MustWait = definition.NewMembers.Exists(_written.Has);
+    }
+
+    /// <summary>Why the program cannot use the table at all; null if it can.</summary>
+    public string? ReadError { get; }
+
+    /// <summary>Why it can neither write nor query indexes until its migrations are active; null if it can.</summary>
+    public string? PendingError { get; }
+
+    /// <summary>The stored shape after the program's migrations; null without a JSON serializer.</summary>
+    public RecordShape? MigratedShape { get; }
+
+    /// <summary>The members that the program must add to the definition before it writes.</summary>
+    public List<string> NewMembers { get; } = [];
+
+    /// <summary>True if other programs may not know yet that they have to keep some of this one's members.</summary>
+    public bool MustWait { get; }
+
+    /// <summary>True if the program can write without further steps.</summary>
+    public bool IsSettled =>
+        ReadError is null && PendingError is null && NewMembers.Count == 0 && !MustWait && _definition.IsWritable;
+
+    /// <summary>True if a put needs the old record, to keep the members that the class lacks.</summary>
+    public bool LacksMembers => _unknown is not null;
+
+    public TableDefinition Definition => _definition;
+
+    /// <exception cref="TableDefinitionException">The program would misread the records.</exception>
+    public void CheckReader()
+    {
+        if (ReadError is not null)
+            throw new TableDefinitionException(ReadError);
+    }
+
+    /// <exception cref="TableDefinitionException">The program would compute wrong entries.</exception>
+    public void CheckIndexUser()
+    {
+        CheckReader();
+        if (PendingError is not null)
+            throw new TableDefinitionException(
+                $"until its migration is active, this program can neither write table {_table.Name} nor query its "
+                    + $"indexes, because {PendingError}. Call the table's MigrateAsync, which shuts out older programs"
+            );
+    }
+
+    /// <summary>Returns the stored shape with the <see cref="NewMembers"/>.</summary>
+    public RecordShape Extend(ulong timestamp)
+    {
+        var shape = _definition.Shape?.Copy() ?? new RecordShape();
+        foreach (var path in NewMembers)
+        {
+            shape.CopyFrom(_written!, path, path);
+            if (path.Length > 0 && !RecordShape.IsVariant(path))
+                shape.AddedAt[path] = timestamp;
+        }
+
+        return shape;
+    }
+
+    /// <summary>Returns the value to store for a record.</summary>
+    /// <param name="row">Its value is JSON of the newest form.</param>
+    /// <param name="old">The record that it replaces; null if none.</param>
+    /// <exception cref="TableDefinitionException">The write would lose something.</exception>
+    public byte[] Encode(Row row, Row? old)
+    {
+        if (_own is null)
+            return row.Value;
+        var codec = _table.Codec;
+        // The migration may have become active since the definition was read.
+        var form = Math.Max(_definition.Migration, old is null ? 0 : RecordCodec.Unmark(old.Value).Form);
+        var json = codec.Downgrade(row.Value, form, _serializer);
+        if (_unknown is null || old is null)
+            return RecordCodec.Mark(form, json);
+
+        var stored = JsonNode.Parse(codec.Upgrade(old.Value, form, _serializer));
+        var known = JsonNode.Parse(codec.Downgrade(_table.Serialize(old.Record, _serializer), form, _serializer));
+        var next = JsonNode.Parse(json);
+        if (_unknown.CarryOver(stored, known, next) is { } path)
+            throw new TableDefinitionException(
+                $"this program cannot change {path} in record {row.Key} of table {_table.Name}, because that has "
+                    + "members which its class lacks, and they would be lost. Use a version that has them, or discard "
+                    + "them with a migration's Remove"
+            );
+        return RecordCodec.Mark(form, RecordCodec.ToUtf8(next));
+    }
+
+    private string? CheckKey()
+    {
+        var isSame = _definition.Key == _table.KeyType.Name && _definition.IsPartitioned == _table.Keys.IsPartitioned;
+        return isSame
+            ? null
+            : $"table {_table.Name} has the key {_definition.Key} {With(_definition.IsPartitioned)}, but this program "
+                + $"declares {_table.KeyType.Name} {With(_table.Keys.IsPartitioned)}: "
+                + "declare it as it was, or copy its records to a new table";
+
+        static string With(bool isPartitioned) => isPartitioned ? "with partitions" : "without partitions";
+    }
+
+    private string? CheckMigrations()
+    {
+        var codec = _table.Codec;
+        if (codec.Newest < _definition.RequiredMigration)
+            return codec.UndeclaredError(_definition.RequiredMigration);
+        for (var number = _definition.OldestForm + 1; number <= codec.Newest; number++)
+        {
+            if (codec.Migrations.GetValueOrDefault(number) is not { Steps.Count: > 0 } own)
+                return codec.UndeclaredError(number);
+            if (_definition.Migrations.TryGetValue(number, out var active) && active != own.ToString())
+                return $"Migration({number}) of table {_table.Name} is active as {active}, but this program declares "
+                    + $"{own}: restore its steps, and put further ones into a new migration";
+        }
+
+        return null;
+    }
+
+    /// <returns>Why a pending step would lose values; null if all were applied.</returns>
+    private string? Migrate(RecordShape shape)
+    {
+        foreach (var step in _pending)
+        {
+            var subject = $"the step {step} of table {_table.Name}";
+            if (shape.FindRecursionAround(step.Path) is { } outer)
+                return $"{subject} would miss the deeper levels of a recursive type: convert \"{outer}\" as a whole";
+            if (step.Kind == StepKind.Rename && shape.Has(step.Path) && shape.Has(step.NewPath))
+                return $"{subject} would overwrite a stored member: put .Remove(\"{step.NewPath}\") before it";
+            if (step.Function is not null && IsMisspelled(step.Path, shape))
+                return $"{subject} names no member: use the names that the JSON has, in its case";
+            step.Apply(shape);
+        }
+
+        return null;
+    }
+
+    private bool IsMisspelled(string path, RecordShape shape)
+    {
+        var isMoved = _pending.Exists(step =>
+            step.Function is null && path.StartsWith(step.Path, StringComparison.Ordinal)
+        );
+        return !isMoved
+            && !shape.Has(path)
+            && !_own!.Has(path)
+            && shape.KindOf(RecordShape.ParentOf(path)) != RecordShape.Opaque;
+    }
+
+    private string? CheckShape(RecordShape migrated)
+    {
+        var conflicts = new ShapeDifference(migrated, _own!).FindConflicts();
+        if (conflicts.Count == 0)
+            return null;
+        var number = Math.Max(_definition.Migration + 1, _table.Codec.Newest);
+        return $"class {_table.RecordType.Name} doesn't match the records of table {_table.Name}:"
+            + string.Concat(conflicts.Select(conflict => $"\n  {conflict.Reason}"))
+            + "\nIf it is another kind of record, give it a table of its own. Otherwise declare how the records change:"
+            + $"\n  table.Migration({number}){string.Concat(conflicts.Select(conflict => conflict.Step))}"
+            + "\nCheck that line: Rename keeps a member's values, and Remove discards them. "
+            + "Once all programs have it, call the table's MigrateAsync.";
+    }
+
+    /// <returns>Why the program cannot write the active form; null if the shape now has that form.</returns>
+    private string? Revert(RecordShape shape)
+    {
+        foreach (var step in Enumerable.Reverse(_pending))
+        {
+            if (step is { Kind: StepKind.Convert, Back: null })
+                return $"the step {step} has no function that converts back";
+            if (step.Kind is StepKind.Rename or StepKind.Remove && shape.Has(step.Path))
+                return $"\"{step.Path}\" has another meaning than for older programs";
+            step.Inverse?.Apply(shape);
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Looks for a pending step that may change indexed values although the index's function is the same. Older and
+    /// newer programs would then disagree about the entries.
+    /// </summary>
+    private string? CheckIndexes(RecordShape stored)
+    {
+        foreach (var index in _pending.Count == 0 ? [] : _table.Indexes)
+        {
+            if (!_definition.Indexes.TryGetValue(index.Name, out var built))
+                continue;
+            if (built.Type != index.Type.Name)
+                return $"{index} has the values {built.Type} for older programs";
+            if (_pending.Find(step => MayChange(step, built)) is { } suspect)
+                return $"the step {suspect} may change the values of {index}";
+        }
+
+        return null;
+
+        bool MayChange(MigrationStep step, IndexDefinition built) =>
+            step.Kind switch
+            {
+                StepKind.Convert => stored.KindOf(step.Path) == _own!.KindOf(step.Path),
+                StepKind.Add => stored.AddedAt.TryGetValue(step.Path, out var addedAt) && addedAt < built.Id,
+                _ => false,
+            };
+    }
+}

@@ -1,0 +1,115 @@
+using System.Text.Json.Nodes;
+
+namespace TiKvActors.Client.Tables;
+
+internal enum StepKind
+{
+    Rename,
+    Add,
+    Remove,
+    Convert,
+}
+
+/// <summary>One change of the records' JSON, and of their shape.</summary>
+/// <param name="Path">The member that changes: see <see cref="RecordShape"/>.</param>
+internal sealed record MigrationStep(StepKind Kind, string Path)
+{
+    /// <summary>The member's name after a rename.</summary>
+    public string NewName { get; init; } = "";
+
+    /// <summary>Computes an added member from its object, or a converted member from its old value.</summary>
+    public Func<JsonNode?, ITikvSerializer, JsonNode?>? Function { get; init; }
+
+    /// <summary>Reverses the function of a conversion; null if the application has given none.</summary>
+    public Func<JsonNode?, ITikvSerializer, JsonNode?>? Back { get; init; }
+
+    public string NewPath => RecordShape.Join(RecordShape.ParentOf(Path), NewName);
+
+    /// <summary>
+    /// The step that gives a record its older form; null if none is needed. Older programs keep an added member, and
+    /// this one keeps a removed member.
+    /// </summary>
+    public MigrationStep? Inverse =>
+        Kind switch
+        {
+            StepKind.Rename => new(Kind, NewPath) { NewName = RecordShape.NameOf(Path) },
+            StepKind.Convert => this with { Function = Back },
+            _ => null,
+        };
+
+    /// <summary>Returns the text by which programs compare their migrations. It is stored.</summary>
+    public override string ToString() => Kind == StepKind.Rename ? $"Rename({Path}, {NewName})" : $"{Kind}({Path})";
+
+    public void Apply(RecordShape shape)
+    {
+        switch (Kind)
+        {
+            case StepKind.Rename:
+                shape.CopyFrom(shape, Path, NewPath);
+                shape.Remove(Path);
+                break;
+            case StepKind.Add:
+                shape.Members.TryAdd(Path, RecordShape.Opaque);
+                shape.AddedAt.Remove(Path);
+                break;
+            case StepKind.Remove:
+                shape.Remove(Path);
+                break;
+            case StepKind.Convert when shape.Has(Path):
+                shape.MakeOpaque(Path);
+                break;
+        }
+    }
+
+    /// <summary>Changes a record. Returns another node only if the record is converted as a whole.</summary>
+    public JsonNode? Apply(JsonNode? record, ITikvSerializer serializer)
+    {
+        var target = Kind == StepKind.Convert ? Path : RecordShape.ParentOf(Path);
+        return Visit(record, target.Split('.', StringSplitOptions.RemoveEmptyEntries), serializer);
+    }
+
+    /// <summary>Returns whether an object is of the derived type that a segment such as [$type=dog] names.</summary>
+    private static bool IsOfType(JsonObject node, string segment) =>
+        segment[1..^1].Split('=', 2) is [var discriminator, var type] && $"{node[discriminator]}" == type;
+
+    private JsonNode? Visit(JsonNode? node, string[] segments, ITikvSerializer serializer)
+    {
+        switch (node, segments)
+        {
+            case (_, []) when Kind == StepKind.Convert:
+                return Function!(node, serializer);
+            case (JsonObject owner, []):
+                Change(owner, serializer);
+                break;
+            case (JsonObject owner, [['[', ..] type, .. var rest]):
+                return IsOfType(owner, type) ? Visit(owner, rest, serializer) : owner;
+            case (JsonArray items, ["*", .. var rest]):
+                for (var i = 0; i < items.Count; i++)
+                {
+                    var item = Visit(items[i], rest, serializer);
+                    if (item != items[i])
+                        items[i] = item;
+                }
+
+                break;
+            case (JsonObject owner, [var name, .. var rest]):
+                foreach (var member in owner.Where(member => name == "*" || member.Key == name).ToList())
+                    owner[member.Key] = Visit(member.Value, rest, serializer);
+                break;
+        }
+
+        return node;
+    }
+
+    private void Change(JsonObject owner, ITikvSerializer serializer)
+    {
+        var name = RecordShape.NameOf(Path);
+        if (Kind == StepKind.Add && !owner.ContainsKey(name))
+            owner[name] = Function!(owner, serializer);
+        if (Kind == StepKind.Add || !owner.TryGetPropertyValue(name, out var value))
+            return;
+        owner.Remove(name);
+        if (Kind == StepKind.Rename)
+            owner[NewName] = value;
+    }
+}

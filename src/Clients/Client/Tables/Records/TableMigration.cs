@@ -1,0 +1,97 @@
+using System.Text.Json.Nodes;
+using TiKvActors.Client.Tables;
+
+namespace TiKvActors.Client;
+
+/// <summary>
+/// Says how the JSON of a table's older records becomes that of its class. The steps run in their order, whenever such
+/// a record is read. Declare all of them before the table's first use.
+/// <para>
+/// A path joins JSON names with dots, and has <c>*</c> for the items of a list or the values of a dictionary:
+/// <c>lines.*.price</c>. The functions must depend only on their argument, and cannot change a record's key.
+/// </para>
+/// </summary>
+public sealed class TableMigration
+{
+    private readonly TableSchema _table;
+
+    internal TableMigration(TableSchema table) => _table = table;
+
+    internal List<MigrationStep> Steps { get; } = [];
+
+    /// <summary>Gives a member another name in the same object.</summary>
+    /// <exception cref="InvalidOperationException">The table is in use already.</exception>
+    public TableMigration Rename(string path, string newName)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(newName);
+        if (newName.Contains('.'))
+            throw new ArgumentException(
+                "pass only the new name: to move a member, convert its parent",
+                nameof(newName)
+            );
+        return Add(new(StepKind.Rename, path) { NewName = newName });
+    }
+
+    /// <summary>Gives a member a value in the records that lack it.</summary>
+    /// <param name="value">Gets the object that contains the member.</param>
+    /// <inheritdoc cref="Rename" path="/exception"/>
+    public TableMigration Add<TValue>(string path, Func<JsonObject, TValue> value)
+    {
+        ArgumentNullException.ThrowIfNull(value);
+        return Add(
+            new(StepKind.Add, path) { Function = (owner, serializer) => ToNode(value(owner!.AsObject()), serializer) }
+        );
+    }
+
+    /// <summary>Discards the values of a member.</summary>
+    /// <inheritdoc cref="Rename" path="/exception"/>
+    public TableMigration Remove(string path) => Add(new(StepKind.Remove, path));
+
+    /// <summary>
+    /// Changes the type of a member, or the meaning of its values. The empty path is the whole record.
+    /// </summary>
+    /// <typeparam name="TOld">
+    /// Reads the old JSON. A null stays null, unless this is a nullable value type. For an object or a list, use
+    /// <see cref="JsonNode"/>, or a class that will not change.
+    /// </typeparam>
+    /// <typeparam name="TNew">Writes the new JSON.</typeparam>
+    /// <param name="back">
+    /// Lets this program write values that older ones can read. Without it, writes and queries of indexes are refused
+    /// until the migration is active.
+    /// </param>
+    /// <inheritdoc cref="Rename" path="/exception"/>
+    public TableMigration Convert<TOld, TNew>(string path, Func<TOld, TNew> convert, Func<TNew, TOld>? back = null)
+    {
+        ArgumentNullException.ThrowIfNull(convert);
+        return Add(
+            new(StepKind.Convert, path) { Function = OnJson(convert), Back = back is null ? null : OnJson(back) }
+        );
+    }
+
+    /// <summary>
+    /// Returns the steps without their functions, such as <c>Rename(id, accountId) Add(currency)</c>.
+    /// </summary>
+    public override string ToString() => string.Join(' ', Steps);
+
+    private static JsonNode? ToNode<TValue>(TValue value, ITikvSerializer serializer) =>
+        JsonNode.Parse(serializer.Serialize(value));
+
+    private static Func<JsonNode?, ITikvSerializer, JsonNode?> OnJson<TFrom, TTo>(Func<TFrom, TTo> convert) =>
+        (node, serializer) =>
+        {
+            if (node is null && Nullable.GetUnderlyingType(typeof(TFrom)) is null)
+                return null;
+            var value = serializer.Deserialize<TFrom>(RecordCodec.ToUtf8(node));
+            return ToNode(convert(value!), serializer);
+        };
+
+    private TableMigration Add(MigrationStep step)
+    {
+        ArgumentNullException.ThrowIfNull(step.Path, "path");
+        if (step.Kind != StepKind.Convert && RecordShape.NameOf(step.Path) is "" or "*")
+            throw new ArgumentException($"{step} needs a path that ends with the name of a member");
+        _table.ThrowIfInUse($"a migration of table {_table.Name}");
+        Steps.Add(step);
+        return this;
+    }
+}

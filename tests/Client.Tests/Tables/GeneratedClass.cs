@@ -1,0 +1,153 @@
+using System.Reflection;
+using System.Reflection.Emit;
+using System.Text.Json.Nodes;
+using System.Text.Json.Serialization;
+
+namespace TiKvActors.Client.Tests.Tables;
+
+internal enum MemberKind
+{
+    Number,
+    Text,
+    Enum,
+    Object,
+    List,
+}
+
+/// <summary>
+/// A member of a generated class, or the class itself. A model holds its values as numbers under its identity, which
+/// no change of the class affects.
+/// </summary>
+internal sealed record GeneratedMember(string Identity, string Name, MemberKind Kind)
+{
+    public const int EnumValues = 3;
+
+    /// <summary>The value that a migration gives a required member.</summary>
+    public const int RequiredDefault = 1;
+
+    /// <summary>Those of an object, or of a list's items.</summary>
+    public GeneratedMember[] Members { get; init; } = [];
+
+    public bool IsRequired { get; init; }
+
+    /// <summary>The number of an enum's first value. It grows when a value is inserted before the others.</summary>
+    public int Offset { get; init; }
+
+    public bool IsScalar => Kind < MemberKind.Object;
+
+    public IEnumerable<GeneratedMember> Descendants => Members.SelectMany(member => member.Descendants.Prepend(member));
+
+    /// <summary>Returns a copy in which one member is another, or is removed.</summary>
+    public GeneratedMember Replace(GeneratedMember old, GeneratedMember? next) =>
+        ReferenceEquals(this, old)
+            ? next!
+            : this with
+            {
+                Members = [.. Members.Select(member => member.Replace(old, next)).OfType<GeneratedMember>()],
+            };
+
+    /// <summary>Returns the JSON that this version of the class has for a value of the model.</summary>
+    public JsonNode? ToJson(JsonNode? model)
+    {
+        model ??= IsRequired ? RequiredDefault : null;
+        return (model, Kind) switch
+        {
+            (null, _) => null,
+            (_, MemberKind.Number) => (int)model,
+            (_, MemberKind.Text) => $"{model}",
+            (_, MemberKind.Enum) => (int)model + Offset,
+            (JsonArray items, _) => new JsonArray([.. items.Select(ToJson)]),
+            _ => new JsonObject(Members.Select(m => KeyValuePair.Create(m.Name, m.ToJson(model[m.Identity])))),
+        };
+    }
+
+    /// <summary>Returns the model's value for a scalar's JSON.</summary>
+    public int ToModel(JsonNode json) => int.Parse($"{json}", provider: null) - (Kind == MemberKind.Enum ? Offset : 0);
+
+    public Type Compile(ModuleBuilder module)
+    {
+        if (Kind is MemberKind.Number or MemberKind.Text)
+            return Kind == MemberKind.Number ? typeof(int?) : typeof(string);
+        if (Kind == MemberKind.Enum)
+        {
+            var values = module.DefineEnum($"E{Guid.NewGuid():N}", TypeAttributes.Public, typeof(int));
+            for (var value = -Offset; value < EnumValues; value++)
+                values.DefineLiteral($"V{value}", value + Offset);
+            return typeof(Nullable<>).MakeGenericType(values.CreateType());
+        }
+
+        var builder = module.DefineType($"C{Guid.NewGuid():N}", TypeAttributes.Public);
+        foreach (var member in Members)
+        {
+            var field = builder.DefineField(member.Name, member.Compile(module), FieldAttributes.Public);
+            if (member.IsRequired)
+                field.SetCustomAttribute(new(typeof(JsonRequiredAttribute).GetConstructor([])!, []));
+        }
+
+        var type = builder.CreateType();
+        return Kind == MemberKind.List ? typeof(List<>).MakeGenericType(type) : type;
+    }
+}
+
+/// <summary>One release of an application with a generated class. It takes and returns records as JSON.</summary>
+internal abstract class GeneratedProgram
+{
+    public const string Key = "id";
+    public const string Indexed = "indexed";
+
+    public static GeneratedProgram Create(GeneratedMember root, List<List<Action<TableMigration>>> migrations)
+    {
+        var assembly = AssemblyBuilder.DefineDynamicAssembly(new("Generated"), AssemblyBuilderAccess.Run);
+        var type = root.Compile(assembly.DefineDynamicModule("Generated"));
+        var indexed = root.Members.Single(member => member.Identity == Indexed).Name;
+        return (GeneratedProgram)Activator.CreateInstance(typeof(Typed<>).MakeGenericType(type), indexed, migrations)!;
+    }
+
+    public abstract Task<JsonNode?> GetAsync(ITransactionalReader reader, int id);
+
+    public abstract Task PutAsync(ITransaction transaction, JsonNode record);
+
+    public abstract Task<List<int>> FindAsync(ITransactionalReader reader, int value);
+
+    public abstract Task MigrateAsync(ITransactionClient client);
+
+    public abstract Task RewriteAsync(ITransactionClient client);
+
+    private sealed class Typed<T> : GeneratedProgram
+        where T : class
+    {
+        private readonly TikvTable<T, int> _table = new("generated", KeyOf);
+        private readonly TikvIndex<T> _index;
+
+        public Typed(string indexed, List<List<Action<TableMigration>>> migrations)
+        {
+            _index = _table.Index(Indexed, record => NumberOf(record, indexed));
+            foreach (var (i, steps) in migrations.Index())
+            {
+                var migration = _table.Migration(i + 1);
+                steps.ForEach(step => step(migration));
+            }
+        }
+
+        public override async Task<JsonNode?> GetAsync(ITransactionalReader reader, int id) =>
+            JsonNode.Parse(reader.Serializer.Serialize(await _table.GetAsync(reader, id)));
+
+        public override Task PutAsync(ITransaction transaction, JsonNode record) =>
+            _table.PutAsync(
+                transaction,
+                transaction.Serializer.Deserialize<T>(transaction.Serializer.Serialize(record))!
+            );
+
+        public override async Task<List<int>> FindAsync(ITransactionalReader reader, int value) =>
+            await _index.ScanAsync(reader, new(value)).Select(KeyOf).ToListAsync();
+
+        public override Task MigrateAsync(ITransactionClient client) => _table.MigrateAsync(client);
+
+        public override Task RewriteAsync(ITransactionClient client) => _table.RewriteAsync(client);
+
+        private static int KeyOf(T record) => NumberOf(record, Key);
+
+        private static int NumberOf(T record, string field) =>
+            Convert.ToInt32(typeof(T).GetField(field)!.GetValue(record), provider: null);
+    }
+}

@@ -1,0 +1,38 @@
+using TiKvActors.Client.Tests.Programs;
+
+namespace TiKvActors.Client.Tests.Tables;
+
+/// <summary>A fake cluster in virtual time, so that leases cost nothing.</summary>
+public abstract class TableTestBase
+{
+    private protected TableTestBase()
+    {
+        Cluster = new FakeCluster { Time = Time };
+        Client = Time.Run(ConnectAsync);
+    }
+
+    private protected VirtualTime Time { get; } = new();
+
+    private protected FakeCluster Cluster { get; }
+
+    private protected ITransactionClient Client { get; }
+
+    /// <summary>Returns the client of another program, which has its own cache of definitions.</summary>
+    private protected async Task<ITransactionClient> ConnectAsync() => (await Cluster.ConnectAsync()).Transactions;
+
+    private protected Task PutAsync<T, TKey>(TikvTable<T, TKey> table, params T[] records)
+        where T : class
+        where TKey : notnull => Client.RunAsync(transaction => table.BatchPutAsync(transaction, records));
+
+    /// <summary>Returns the message of the call's exception.</summary>
+    private protected static async Task<string> RefusalOfAsync(Func<Task> call) =>
+        (await Assert.ThrowsAsync<TableDefinitionException>(call)).Message;
+
+    /// <summary>Returns the types of the requests that a transaction sends to stores.</summary>
+    private protected async Task<string> RequestsOfAsync(Func<ITransaction, Task> body)
+    {
+        Cluster.KvRequests.Clear();
+        await Client.RunAsync(body);
+        return string.Join(' ', Cluster.KvRequests.Select(sent => sent.Request.Descriptor.Name)).Replace("Request", "");
+    }
+}

@@ -1,0 +1,96 @@
+namespace TiKvActors.Client.Tests.Tables;
+
+/// <summary>Tests writes of many records, with versions, and with several parents.</summary>
+public sealed class TableWriteTests : TableTestBase
+{
+    private readonly Blog _blog = new();
+
+    [Fact]
+    public void Replace_needs_the_stored_version() =>
+        Time.Run(async () =>
+        {
+            await PutAsync(_blog.Posts, new Post(1, "fig"));
+            var (post, version) = (await _blog.Posts.GetVersionedAsync(Client, (0, 1)))!;
+            var next = await ReplaceAsync(post with { Slug = "pear" }, version);
+            await Assert.ThrowsAsync<VersionConflictException>(() => ReplaceAsync(post, version));
+            Assert.Equal(new(post with { Slug = "pear" }, next), await _blog.Posts.GetVersionedAsync(Client, (0, 1)));
+            await Client.RunAsync(t => _blog.Posts.DeleteAsync(t, (0, 1)));
+            await Assert.ThrowsAsync<VersionConflictException>(() => ReplaceAsync(post, next));
+
+            Task<string> ReplaceAsync(Post edited, string seen) =>
+                Client.RunAsync(t => _blog.Posts.ReplaceAsync(t, edited, seen));
+        });
+
+    [Fact]
+    public void Batch_sends_the_requests_of_a_single_write() =>
+        Time.Run(async () =>
+        {
+            var ids = Enumerable.Range(0, 5).ToList();
+            await PutAsync(_blog.Authors, [.. ids.Select(id => new Author(id))]);
+            await PutAsync(_blog.Posts, new Post(100, Author: 0));
+            var posts = ids.ConvertAll(id => new Post(id, Author: id));
+            Assert.Equal(
+                "BatchGet Prewrite CheckReads Commit",
+                await RequestsOfAsync(t => _blog.Posts.BatchInsertAsync(t, posts))
+            );
+            Assert.Equal("BatchGet Prewrite", await RequestsOfAsync(t => _blog.Posts.BatchPutAsync(t, posts)));
+        });
+
+    [Fact]
+    public void Batch_can_swap_unique_values_but_not_duplicate_them() =>
+        Time.Run(async () =>
+        {
+            await PutAsync(_blog.Posts, new(1, "fig"), new(2, "pear"));
+            await PutAsync(_blog.Posts, new(1, "plum"), new(2, "fig"), new(1, "pear"));
+            Assert.Equal([2, 1], await _blog.BySlug.ScanAsync(Client).Select(post => post.Id).ToListAsync());
+            await Assert.ThrowsAsync<DuplicateValueException>(() =>
+                PutAsync(_blog.Posts, new(3, "kiwi"), new(4, "kiwi"))
+            );
+            await Assert.ThrowsAsync<DuplicateValueException>(() =>
+                Client.RunAsync(t => _blog.Posts.BatchInsertAsync(t, [new(3), new(3)]))
+            );
+        });
+
+    [Fact]
+    public void Record_needs_all_parents_of_a_multi_reference() =>
+        Time.Run(async () =>
+        {
+            var products = new TikvTable<Author, int>("product", product => product.Id);
+            var orders = new TikvTable<Order, int>("order", order => order.Id);
+            var byProduct = orders.MultiReference("product", products, order => order.Products);
+            await PutAsync(products, new(1), new(2));
+            await Assert.ThrowsAsync<ReferenceViolationException>(() => PutAsync(orders, new Order(1, [1, 3])));
+            await PutAsync(orders, new Order(1, [1, 2, 2]));
+            Assert.Equal(1, await byProduct.CountAsync(Client, new(2)));
+            await Assert.ThrowsAsync<ReferenceViolationException>(() =>
+                Client.RunAsync(t => products.DeleteAsync(t, 2))
+            );
+            await PutAsync(orders, new Order(1, [1]));
+            await Client.RunAsync(t => products.DeleteAsync(t, 2));
+        });
+
+    [Fact]
+    public void Build_sizes_its_batches_by_entries() =>
+        Time.Run(async () =>
+        {
+            await PutAsync(new OldBlog().Posts, [.. Enumerable.Range(0, 20).Select(id => new Post(id))]);
+            var index = new OldBlog().Posts.MultiIndex("many", _ => Enumerable.Range(0, 300));
+            var small = await Cluster.ConnectAsync(options => options with { MaxTransactionKeys = 1000 });
+            Assert.Equal(6000, (await index.BuildAsync(small.Transactions)).MissingEntries);
+        });
+
+    [Fact]
+    public void Put_runs_an_index_function_once_for_each_version_of_the_record() =>
+        Time.Run(async () =>
+        {
+            var calls = 0;
+            var posts = new OldBlog().Posts;
+            posts.Index("counted", post => (post.Slug, ++calls > 0));
+            await PutAsync(posts, new Post(1, "fig"));
+            calls = 0;
+            await PutAsync(posts, new Post(1, "pear"));
+            Assert.Equal(2, calls);
+        });
+
+    private sealed record Order(int Id, int[] Products);
+}
