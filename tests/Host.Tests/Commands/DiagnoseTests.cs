@@ -106,7 +106,7 @@ public class DiagnoseTests
     public async Task Small_cluster_passes_with_a_note_and_its_bundle_has_no_keys()
     {
         await using var playground = await PlaygroundProcess.StartAsync(
-            "--ephemeral --pds 1 --set tikv.monitoring.slow-threshold=1ms"
+            "--ephemeral --stores 1 --set tikv.monitoring.slow-threshold=1ms"
         );
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
         await tikv.Admin.Regions.SplitAsync([Secrets.Key], KeyKind.Transactional);

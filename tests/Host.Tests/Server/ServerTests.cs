@@ -291,7 +291,7 @@ public class ServerTests(ITestOutputHelper print)
             "60"
         );
         Assert.Equal(0, exitCode);
-        Assert.Contains("warning: PD has 1 member, and needs 3", error, StringComparison.Ordinal);
+        Assert.Contains("warning: PD needs 3 members", error, StringComparison.Ordinal);
         Assert.DoesNotContain(
             "region",
             (await cluster.TryAsync("ctl", "store", "list")).Error,
