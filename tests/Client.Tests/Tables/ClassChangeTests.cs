@@ -1,3 +1,4 @@
+using System.Text.Json;
 using System.Text.Json.Serialization;
 
 namespace TiKvActors.Client.Tests.Tables;
@@ -18,6 +19,12 @@ public sealed class ClassChangeTests : TableTestBase
         Draft,
         Open,
         Paid,
+    }
+
+    private enum RenamedStatus
+    {
+        Open,
+        Settled,
     }
 
     [Fact]
@@ -132,6 +139,29 @@ public sealed class ClassChangeTests : TableTestBase
                 var changed = new TikvTable<Box<TNew>, int>(name, b => b.Id);
                 Assert.Contains(advice, await RefusalOfAsync(() => changed.GetAsync(Client, 1)));
             }
+        });
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Renamed_value_of_an_enum_keeps_its_meaning(bool isStoredByName) =>
+        Time.Run(async () =>
+        {
+            var json = new JsonSerializerOptions(JsonSerializerDefaults.Web);
+            if (isStoredByName)
+                json.Converters.Add(new JsonStringEnumConverter());
+            var client = (await Cluster.ConnectAsync(o => o with { Serializer = new JsonTikvSerializer(json) })).Transactions;
+            var older = new TikvTable<Box<Status>, int>("box", b => b.Id);
+            await client.RunAsync(t => older.PutAsync(t, new(1, Status.Paid)));
+            var unprepared = new TikvTable<Box<RenamedStatus>, int>("box", b => b.Id);
+            Assert.Contains(".Rename(\"value.=Paid\", \"=Settled\")", await RefusalOfAsync(() => unprepared.GetAsync(client, 1)));
+
+            var newer = new TikvTable<Box<RenamedStatus>, int>("box", b => b.Id);
+            newer.Migration(1).Rename("value.=Paid", "=Settled");
+            await client.RunAsync(t => newer.PutAsync(t, new(2, RenamedStatus.Settled)));
+            Assert.Equal(Status.Paid, (await older.GetAsync(client, 2))!.Value);
+            await newer.MigrateAsync(client);
+            Assert.Equal(RenamedStatus.Settled, (await newer.GetAsync(client, 1))!.Value);
         });
 
     [Fact]

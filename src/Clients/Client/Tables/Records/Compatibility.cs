@@ -44,8 +44,9 @@ internal sealed class Compatibility
 
         var difference = new ShapeDifference(stored, _written);
         NewMembers = difference.Added;
-        if (difference.Missing.Count > 0)
-            _unknown = new UnknownMembers(difference.Missing, stored);
+        var missing = difference.Missing.FindAll(path => !RecordShape.IsEnumValue(path));
+        if (missing.Count > 0)
+            _unknown = new UnknownMembers(missing, stored);
         MustWait = definition.NewMembers.Exists(_written.Has);
     }
 

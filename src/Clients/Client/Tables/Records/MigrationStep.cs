@@ -78,6 +78,9 @@ internal sealed record MigrationStep(StepKind Kind, string Path)
         {
             case (_, []) when Kind == StepKind.Convert:
                 return Function!(node, serializer);
+            case (JsonValue value, []) when Kind == StepKind.Rename && RecordShape.IsEnumValue(Path):
+                var isRenamed = value.TryGetValue(out string? text) && $"={text}" == RecordShape.NameOf(Path);
+                return isRenamed ? JsonValue.Create(NewName[1..]) : value;
             case (JsonObject owner, []):
                 Change(owner, serializer);
                 break;

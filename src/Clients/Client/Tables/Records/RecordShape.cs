@@ -16,6 +16,8 @@ internal sealed class RecordShape
     /// <summary>The kind of an enum that is stored as a number.</summary>
     public const string Enum = "enum";
 
+    public const string EnumByName = "enum by name";
+
     /// <summary>Begins the kind of an object that has the type of an ancestor. Their distance follows.</summary>
     public const string Recursive = "recursive ";
 
@@ -36,6 +38,8 @@ internal sealed class RecordShape
 
     /// <summary>Returns whether a path ends with a derived type or a value of an enum.</summary>
     public static bool IsVariant(string path) => NameOf(path) is ['[' or '=', ..];
+
+    public static bool IsEnumValue(string path) => NameOf(path) is ['=', ..];
 
     public bool Has(string path) => Members.ContainsKey(path);
 

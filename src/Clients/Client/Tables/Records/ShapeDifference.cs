@@ -1,5 +1,8 @@
 namespace TiKvActors.Client.Tables;
 
+/// <param name="Step">The C# code of the migration's step that would resolve the conflict.</param>
+internal sealed record ShapeConflict(string Path, string Reason, string Step);
+
 /// <summary>
 /// Compares the shape of stored records with that of a class. It lists only the outermost differences.
 /// </summary>
@@ -23,60 +26,13 @@ internal sealed class ShapeDifference
     public List<string> Missing { get; }
 
     /// <summary>
-    /// Returns why the class would misread or lose stored values, each time with the migration's step that resolves it.
+    /// Returns why the class would misread or lose stored values.
     /// A class that only adds members is a newer version, and one that only lacks some is an older one.
     /// </summary>
-    public List<(string Reason, string Step)> FindConflicts()
+    public List<ShapeConflict> FindConflicts()
     {
-        var conflicts = new List<(string Path, string Reason, string Step)>();
-        foreach (var (path, kind) in _own.Members.Where(member => HasSameParent(member.Key)))
-        {
-            var storedKind = _stored.KindOf(path) ?? kind;
-            if (storedKind == kind || storedKind == RecordShape.Opaque || kind == RecordShape.Opaque)
-                continue;
-            var member = RecordShape.IsVariant(path) ? RecordShape.ParentOf(path) : path;
-            conflicts.Add((member, $"{Quote(path)} is stored as {storedKind}, but is now {kind}", ConvertStep(member)));
-        }
-
-        foreach (var path in Missing.Where(RecordShape.IsVariant))
-        {
-            var member = RecordShape.ParentOf(path);
-            var isReplaced = Added.Exists(other =>
-                RecordShape.IsVariant(other) && RecordShape.ParentOf(other) == member
-            );
-            if (isReplaced && _stored.KindOf(member) != RecordShape.Enum)
-                conflicts.Add((member, $"{Quote(path)} is stored, but now has another name", ConvertStep(member)));
-        }
-
-        var added = Added.FindAll(path => !RecordShape.IsVariant(path));
-        var missing = added.Count == 0 ? [] : Missing.FindAll(path => !RecordShape.IsVariant(path));
-        foreach (var path in missing)
-        {
-            var successor = added.Find(other => IsRename(path, other));
-            added.Remove(successor ?? path);
-            conflicts.Add(
-                successor is null
-                    ? (path, $"{Quote(path)} is stored, but the class lacks it", $".Remove({Quote(path)})")
-                    : (
-                        path,
-                        $"{Quote(path)} is stored, but the class has {Quote(successor)} instead",
-                        $".Rename({Quote(path)}, {Quote(RecordShape.NameOf(successor))})"
-                    )
-            );
-        }
-
-        foreach (var path in _own.Required.Where(path => added.Contains(path) || _stored.AddedAt.ContainsKey(path)))
-            conflicts.Add(
-                (path, $"{Quote(path)} is required, but older records lack it", $".Add({Quote(path)}, _ => …)")
-            );
-        return
-        [
-            .. conflicts
-                .Select(c =>
-                    (c.Reason, Step: _stored.FindRecursionAround(c.Path) is { } outer ? ConvertStep(outer) : c.Step)
-                )
-                .DistinctBy(conflict => conflict.Step),
-        ];
+        var conflicts = FindChangedKinds().Concat(FindReplacedVariants()).Concat(FindReplacedMembers());
+        return [.. conflicts.Select(AvoidRecursion).DistinctBy(conflict => conflict.Step)];
     }
 
     private static string Quote(string path) => $"\"{path}\"";
@@ -85,15 +41,73 @@ internal sealed class ShapeDifference
         kind switch
         {
             RecordShape.Enum => "long",
-            "enum by name" => "string",
+            RecordShape.EnumByName => "string",
             "object" or "list" or "dictionary" or null => "JsonNode",
             _ when kind.StartsWith(RecordShape.Recursive, StringComparison.Ordinal) => "JsonNode",
             _ => kind,
         };
 
-    private string ConvertStep(string path) =>
-        $".Convert<{TypeOf(_stored.KindOf(path))}, {TypeOf(_own.KindOf(path))}>"
-        + $"({Quote(path)}, old => …, back: now => …)";
+    private static ShapeConflict Rename(string path, string newPath) =>
+        new(
+            path,
+            $"{Quote(path)} is stored, but the class has {Quote(newPath)} instead",
+            $".Rename({Quote(path)}, {Quote(RecordShape.NameOf(newPath))})"
+        );
+
+    private ShapeConflict Convert(string path, string reason)
+    {
+        var member = RecordShape.IsVariant(path) ? RecordShape.ParentOf(path) : path;
+        var types = $"{TypeOf(_stored.KindOf(member))}, {TypeOf(_own.KindOf(member))}";
+        return new(member, reason, $".Convert<{types}>({Quote(member)}, old => …, back: now => …)");
+    }
+
+    /// <summary>
+    /// A path names only the first level of a recursive type, so that has to be converted as a whole.
+    /// </summary>
+    private ShapeConflict AvoidRecursion(ShapeConflict conflict) =>
+        _stored.FindRecursionAround(conflict.Path) is { } outer ? Convert(outer, conflict.Reason) : conflict;
+
+    private IEnumerable<ShapeConflict> FindChangedKinds()
+    {
+        foreach (var (path, kind) in _own.Members.Where(member => HasSameParent(member.Key)))
+        {
+            var stored = _stored.KindOf(path) ?? kind;
+            if (stored != kind && stored != RecordShape.Opaque && kind != RecordShape.Opaque)
+                yield return Convert(path, $"{Quote(path)} is stored as {stored}, but is now {kind}");
+        }
+    }
+
+    private IEnumerable<ShapeConflict> FindReplacedVariants()
+    {
+        foreach (var path in Missing.Where(RecordShape.IsVariant))
+        {
+            var member = RecordShape.ParentOf(path);
+            var added = Added.FindAll(other => RecordShape.IsVariant(other) && RecordShape.ParentOf(other) == member);
+            if (RecordShape.IsEnumValue(path) && added.Find(other => IsRename(path, other)) is { } successor)
+                yield return Rename(path, successor);
+            else if (added.Count > 0 && _stored.KindOf(member) != RecordShape.Enum)
+                yield return Convert(path, $"{Quote(path)} is stored, but the class has {Quote(added[0])} instead");
+        }
+    }
+
+    private IEnumerable<ShapeConflict> FindReplacedMembers()
+    {
+        var added = Added.FindAll(path => !RecordShape.IsVariant(path));
+        foreach (var path in added.Count == 0 ? [] : Missing.FindAll(path => !RecordShape.IsVariant(path)))
+        {
+            if (added.Find(other => IsRename(path, other)) is not { } successor)
+            {
+                yield return new(path, $"{Quote(path)} is stored, but the class lacks it", $".Remove({Quote(path)})");
+                continue;
+            }
+
+            added.Remove(successor);
+            yield return Rename(path, successor);
+        }
+
+        foreach (var path in _own.Required.Where(path => added.Contains(path) || _stored.AddedAt.ContainsKey(path)))
+            yield return new(path, $"{Quote(path)} is required, but older records lack it", $".Add({Quote(path)}, _ => …)");
+    }
 
     private bool IsRename(string path, string newPath) =>
         RecordShape.ParentOf(path) == RecordShape.ParentOf(newPath) && _stored.KindOf(path) == _own.KindOf(newPath);

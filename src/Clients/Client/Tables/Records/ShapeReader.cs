@@ -58,7 +58,7 @@ internal sealed class ShapeReader
             var json = JsonSerializer.SerializeToElement(value, contract);
             var isText = json.ValueKind == JsonValueKind.String;
             if (isText || converter is not null)
-                _shape.Members[path] = "enum by name";
+                _shape.Members[path] = RecordShape.EnumByName;
             _shape.Members[RecordShape.Join(path, $"={(isText ? json : value)}")] = $"{number}";
         }
     }

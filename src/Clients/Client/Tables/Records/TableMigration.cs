@@ -19,16 +19,22 @@ public sealed class TableMigration
 
     internal List<MigrationStep> Steps { get; } = [];
 
-    /// <summary>Gives a member another name in the same object.</summary>
+    /// <summary>
+    /// Gives a member another name in the same object. For a value of an enum: <c>Rename("status.=Open",
+    /// "=Active")</c>.
+    /// </summary>
     /// <exception cref="InvalidOperationException">The table is in use already.</exception>
     public TableMigration Rename(string path, string newName)
     {
+        ArgumentException.ThrowIfNullOrEmpty(path);
         ArgumentException.ThrowIfNullOrEmpty(newName);
         if (newName.Contains('.'))
             throw new ArgumentException(
                 "pass only the new name: to move a member, convert its parent",
                 nameof(newName)
             );
+        if (RecordShape.IsEnumValue(newName) != RecordShape.IsEnumValue(path))
+            throw new ArgumentException("both names of an enum's value begin with =", nameof(newName));
         return Add(new(StepKind.Rename, path) { NewName = newName });
     }
 
@@ -88,7 +94,7 @@ public sealed class TableMigration
     private TableMigration Add(MigrationStep step)
     {
         ArgumentNullException.ThrowIfNull(step.Path, "path");
-        if (step.Kind != StepKind.Convert && RecordShape.NameOf(step.Path) is "" or "*")
+        if (step.Kind != StepKind.Convert && RecordShape.NameOf(step.Path) is "" or "*" or ['[', ..])
             throw new ArgumentException($"{step} needs a path that ends with the name of a member");
         _table.ThrowIfInUse($"a migration of table {_table.Name}");
         Steps.Add(step);
