@@ -40,7 +40,7 @@ public sealed class RaceTests(ClusterFixture fixture) : ConduitTest(fixture)
         var old = await StartAsync("ada");
         var article = await PublishAsync(old, "Figs");
         await StartAsync("bob");
-        var byTitle = new TikvTable<Article>("article", a => new(a.Id)).Index("title", a => new(a.Title));
+        var byTitle = new TikvTable<Article, Guid>("article", a => a.Id).Index("title", a => a.Title);
 
         var build = byTitle.BuildAsync(Transactions);
         HttpResponseMessage? last = null;

@@ -34,10 +34,10 @@ class ArticleEndpoints(ITransactionClient transactions)
     private static string SlugOf(string title, Guid id) =>
         new SlugHelper().GenerateSlug($"{title} {id.ToString()[..8]}");
 
-    private static async Task<Article> FindAsync(IKeyReader reader, string slug) =>
-        await Db.BySlug.GetAsync(reader, new(slug)) ?? throw NotFound("article");
+    private static async Task<Article> FindAsync(ITransactionalReader reader, string slug) =>
+        await Db.BySlug.GetAsync(reader, slug) ?? throw NotFound("article");
 
-    private static async Task<Article> FindOwnAsync(IKeyReader reader, Viewer viewer, string slug)
+    private static async Task<Article> FindOwnAsync(ITransactionalReader reader, Viewer viewer, string slug)
     {
         var article = await FindAsync(reader, slug);
         return article.Author == viewer.Id ? article : throw Forbidden("article");
@@ -57,9 +57,8 @@ class ArticleEndpoints(ITransactionClient transactions)
         {
             await Db.Articles.InsertAsync(transaction, article);
             // If known tags were written again, all articles with a popular one would conflict.
-            var known = await Db.Tags.BatchGetAsync(transaction, tags.Select(tag => new TupleKey(tag)));
-            foreach (var tag in tags.Where((_, i) => known[i] is null))
-                await Db.Tags.PutAsync(transaction, new Tag(tag));
+            var known = await Db.Tags.BatchGetAsync(transaction, tags);
+            await Db.Tags.BatchPutAsync(transaction, tags.Select(tag => new Tag(tag)).Except(known.OfType<Tag>()));
             var view = await viewer.ViewAsync(transaction, article);
             return Results.Created($"/api/articles/{article.Slug}", new { article = view });
         });
@@ -86,7 +85,7 @@ class ArticleEndpoints(ITransactionClient transactions)
         transactions.RunAsync(async transaction =>
         {
             var article = await FindOwnAsync(transaction, viewer, slug);
-            await Db.Articles.DeleteAsync(transaction, new(article.Id));
+            await Db.Articles.DeleteAsync(transaction, article.Id);
             return Results.NoContent();
         });
 
@@ -95,11 +94,10 @@ class ArticleEndpoints(ITransactionClient transactions)
         transactions.RunAsync<object>(async transaction =>
         {
             var article = await FindAsync(transaction, slug);
-            var favorite = viewer.FavoriteOf(article);
             if (likes == true)
-                await Db.Favorites.PutAsync(transaction, favorite);
+                await Db.Favorites.PutAsync(transaction, new Favorite(viewer.Id, article.Created, article.Id));
             if (likes == false)
-                await Db.Favorites.DeleteAsync(transaction, Db.Favorites.KeyOf(favorite));
+                await Db.Favorites.DeleteAsync(transaction, (viewer.Id, article.Created, article.Id));
             return new { article = await viewer.ViewAsync(transaction, article) };
         });
 
@@ -128,12 +126,12 @@ class ArticleEndpoints(ITransactionClient transactions)
         transactions.RunAsync(async transaction =>
         {
             var article = await FindAsync(transaction, slug);
-            var comment = await Db.Comments.GetAsync(transaction, new(id));
+            var comment = await Db.Comments.GetAsync(transaction, id);
             if (comment?.Article != article.Id)
                 throw NotFound("comment");
             if (comment.Author != viewer.Id)
                 throw Forbidden("comment");
-            await Db.Comments.DeleteAsync(transaction, new(id));
+            await Db.Comments.DeleteAsync(transaction, id);
             return Results.NoContent();
         });
 }

@@ -28,39 +28,39 @@ record Secret(string Name, byte[] Value);
 /// <summary>The whole data layer. Deleting an article deletes its favorites and comments.</summary>
 static class Db
 {
-    public static readonly TikvTable<User> Users = new("user", u => new(u.Id));
-    public static readonly TikvUniqueIndex<User> UserByName = Users.UniqueIndex("username", u => new(u.Username));
-    public static readonly TikvUniqueIndex<User> UserByEmail = Users.UniqueIndex("email", u =>
-        new(u.Email.ToLowerInvariant())
+    public static readonly TikvTable<User, Guid> Users = new("user", u => u.Id);
+    public static readonly TikvUniqueIndex<User, string> UserByName = Users.UniqueIndex("username", u => u.Username);
+    public static readonly TikvUniqueIndex<User, string> UserByEmail = Users.UniqueIndex("email", u =>
+        u.Email.ToLowerInvariant()
     );
-    public static readonly TikvTable<Follow> Follows = new("follow", f => new(f.Follower, f.Author));
+    public static readonly TikvTable<Follow, (Guid, Guid)> Follows = new("follow", f => (f.Follower, f.Author));
 
-    public static readonly TikvTable<Article> Articles = new("article", a => new(a.Id));
-    public static readonly TikvUniqueIndex<Article> BySlug = Articles.UniqueIndex("slug", a => new(a.Slug));
-    public static readonly TikvIndex<Article> ByTime = Articles.Index("time", a => new(a.Created));
-    public static readonly TikvIndex<Article> ByAuthor = Articles.Index("author", a => new(a.Author, a.Created));
-    public static readonly TikvIndex<Article> ByTag = Articles.Index("tag", a =>
-        a.Tags.Select(tag => new TupleKey(tag, a.Created))
+    public static readonly TikvTable<Article, Guid> Articles = new("article", a => a.Id);
+    public static readonly TikvUniqueIndex<Article, string> BySlug = Articles.UniqueIndex("slug", a => a.Slug);
+    public static readonly TikvIndex<Article> ByTime = Articles.Index("time", a => a.Created);
+    public static readonly TikvIndex<Article> ByAuthor = Articles.Index("author", a => (a.Author, a.Created));
+    public static readonly TikvIndex<Article> ByTag = Articles.MultiIndex("tag", a =>
+        a.Tags.Select(tag => (tag, a.Created))
     );
 
-    public static readonly TikvTable<Favorite> Favorites = new("favorite", f =>
-        new(f.User, f.ArticleCreated, f.Article)
+    public static readonly TikvTable<Favorite, (Guid, DateTime, Guid)> Favorites = new("favorite", f =>
+        (f.User, f.ArticleCreated, f.Article)
     );
     public static readonly TikvIndex<Favorite> FavoritesOf = Favorites.Reference(
         "article",
         Articles,
-        f => new(f.Article),
+        f => f.Article,
         OnDelete.Cascade
     );
 
-    public static readonly TikvTable<Comment> Comments = new("comment", c => new(c.Id));
+    public static readonly TikvTable<Comment, long> Comments = new("comment", c => c.Id);
     public static readonly TikvIndex<Comment> CommentsOf = Comments.Reference(
         "article",
         Articles,
-        c => new(c.Article),
+        c => c.Article,
         OnDelete.Cascade
     );
 
-    public static readonly TikvTable<Tag> Tags = new("tag", t => new(t.Name));
-    public static readonly TikvTable<Secret> Secrets = new("secret", s => new(s.Name));
+    public static readonly TikvTable<Tag, string> Tags = new("tag", t => t.Name);
+    public static readonly TikvTable<Secret, string> Secrets = new("secret", s => s.Name);
 }

@@ -58,7 +58,7 @@ class ListEndpoints(ITransactionClient transactions)
 
     /// <returns>Null without a name. The id of an unknown user is empty, and matches nothing.</returns>
     private static async Task<Guid?> IdOfAsync(ISnapshot snapshot, string? name) =>
-        name is null ? null : (await Db.UserByName.GetAsync(snapshot, new(name)))?.Id ?? Guid.Empty;
+        name is null ? null : (await Db.UserByName.GetAsync(snapshot, name))?.Id ?? Guid.Empty;
 
     private static async Task<Found> FindAsync(
         ISnapshot snapshot,
@@ -75,7 +75,7 @@ class ListEndpoints(ITransactionClient transactions)
     {
         var count = Db.Favorites.CountAsync(snapshot, new(user));
         var favorites = await Db.Favorites.ScanAsync(snapshot, new(user), options).ToListAsync();
-        var articles = await Db.Articles.BatchGetAsync(snapshot, favorites.Select(f => new TupleKey(f.Article)));
+        var articles = await Db.Articles.BatchGetAsync(snapshot, favorites.Select(f => f.Article));
         return new Found([.. articles.Cast<Article>()], await count);
     }
 

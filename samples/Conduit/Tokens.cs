@@ -44,7 +44,7 @@ class Tokens(ITikvClient tikv) : IHostedService
 
     private static async Task<Secret> GetOrCreateAsync(ITransaction transaction)
     {
-        if (await Db.Secrets.GetAsync(transaction, new("jwt")) is { } existing)
+        if (await Db.Secrets.GetAsync(transaction, "jwt") is { } existing)
             return existing;
         var created = new Secret("jwt", RandomNumberGenerator.GetBytes(32));
         await Db.Secrets.InsertAsync(transaction, created);

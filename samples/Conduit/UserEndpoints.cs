@@ -25,8 +25,8 @@ class UserEndpoints(ITransactionClient transactions, Tokens tokens)
 
     private static string Hash(string? password) => _hasher.HashPassword("", Required("password", password));
 
-    private static async Task<User> AccountOfAsync(IKeyReader reader, Viewer viewer) =>
-        await Db.Users.GetAsync(reader, new(viewer.Id)) ?? throw NotFound("user");
+    private static async Task<User> AccountOfAsync(ITransactionalReader reader, Viewer viewer) =>
+        await Db.Users.GetAsync(reader, viewer.Id) ?? throw NotFound("user");
 
     private async Task<IResult> RegisterAsync(UserRequest request)
     {
@@ -41,7 +41,7 @@ class UserEndpoints(ITransactionClient transactions, Tokens tokens)
     {
         var email = Required("email", request.User?.Email);
         var password = Required("password", request.User?.Password);
-        var user = await Db.UserByEmail.GetAsync(transactions, new(email.ToLowerInvariant()));
+        var user = await Db.UserByEmail.GetAsync(transactions, email.ToLowerInvariant());
         if (
             user is null
             || _hasher.VerifyHashedPassword("", user.PasswordHash, password) == PasswordVerificationResult.Failed
@@ -74,11 +74,11 @@ class UserEndpoints(ITransactionClient transactions, Tokens tokens)
     private Task<object> ProfileAsync(Viewer viewer, string name, bool? follow) =>
         transactions.RunAsync<object>(async transaction =>
         {
-            var user = await Db.UserByName.GetAsync(transaction, new(name)) ?? throw NotFound("profile");
+            var user = await Db.UserByName.GetAsync(transaction, name) ?? throw NotFound("profile");
             if (follow == true)
                 await Db.Follows.PutAsync(transaction, new Follow(viewer.Id, user.Id));
             if (follow == false)
-                await Db.Follows.DeleteAsync(transaction, new(viewer.Id, user.Id));
+                await Db.Follows.DeleteAsync(transaction, (viewer.Id, user.Id));
             return new { profile = await viewer.ViewProfileAsync(transaction, user.Id) };
         });
 

@@ -28,19 +28,17 @@ record Viewer(Guid Id)
     public static ValueTask<Viewer?> BindAsync(HttpContext http) =>
         new(new Viewer(Guid.TryParse(http.User.FindFirstValue(ClaimTypes.NameIdentifier), out var id) ? id : default));
 
-    public Favorite FavoriteOf(Article article) => new(Id, article.Created, article.Id);
+    public async Task<bool> LikesAsync(ITransactionalReader reader, Article article) =>
+        await Db.Favorites.GetAsync(reader, (Id, article.Created, article.Id)) is not null;
 
-    public async Task<bool> LikesAsync(IKeyReader reader, Article article) =>
-        await Db.Favorites.GetAsync(reader, Db.Favorites.KeyOf(FavoriteOf(article))) is not null;
-
-    public async Task<ProfileView> ViewProfileAsync(IKeyReader reader, Guid userId)
+    public async Task<ProfileView> ViewProfileAsync(ITransactionalReader reader, Guid userId)
     {
-        var follow = Db.Follows.GetAsync(reader, new(Id, userId));
-        var user = await Db.Users.GetAsync(reader, new(userId));
+        var follow = Db.Follows.GetAsync(reader, (Id, userId));
+        var user = await Db.Users.GetAsync(reader, userId);
         return new ProfileView(user!.Username, user.Bio, user.Image, await follow is not null);
     }
 
-    public async Task<ArticleView> ViewAsync(IKeyReader reader, Article article)
+    public async Task<ArticleView> ViewAsync(ITransactionalReader reader, Article article)
     {
         // These reads share a round trip.
         var likes = LikesAsync(reader, article);
@@ -60,7 +58,7 @@ record Viewer(Guid Id)
         );
     }
 
-    public async Task<CommentView> ViewAsync(IKeyReader reader, Comment comment)
+    public async Task<CommentView> ViewAsync(ITransactionalReader reader, Comment comment)
     {
         var time = Format(comment.Created);
         return new CommentView(comment.Id, time, time, comment.Body, await ViewProfileAsync(reader, comment.Author));
