@@ -63,4 +63,16 @@ static class Db
 
     public static readonly TikvTable<Tag, string> Tags = new("tag", t => t.Name);
     public static readonly TikvTable<Secret, string> Secrets = new("secret", s => s.Name);
+
+    /// <summary>Activates the migrations that this release declares. Releases without them are then refused.</summary>
+    public static async Task MigrateAsync(ITransactionClient transactions)
+    {
+        await Users.MigrateAsync(transactions);
+        await Follows.MigrateAsync(transactions);
+        await Articles.MigrateAsync(transactions);
+        await Favorites.MigrateAsync(transactions);
+        await Comments.MigrateAsync(transactions);
+        await Tags.MigrateAsync(transactions);
+        await Secrets.MigrateAsync(transactions);
+    }
 }

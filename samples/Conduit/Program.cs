@@ -10,6 +10,15 @@
 using TiKvActors.Client;
 using TiKvActors.Hosting;
 
+// A release that declares a migration activates it once all instances run that release:
+//     dotnet run --project samples/Conduit migrate 127.0.0.1:2379
+if (args is ["migrate", var connectionString])
+{
+    await using var client = new TikvClient(connectionString);
+    await Db.MigrateAsync(client.Transactions);
+    return;
+}
+
 var builder = WebApplication.CreateBuilder(args);
 builder.Logging.AddFilter("Microsoft.AspNetCore", LogLevel.Warning);
 builder.Configuration["Tikv:DataDirectory"] ??= "data/conduit";
