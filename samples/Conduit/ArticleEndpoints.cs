@@ -94,10 +94,11 @@ class ArticleEndpoints(ITransactionClient transactions)
         transactions.RunAsync<object>(async transaction =>
         {
             var article = await FindAsync(transaction, slug);
+            var favorite = viewer.FavoriteOf(article);
             if (likes == true)
-                await Db.Favorites.PutAsync(transaction, new Favorite(viewer.Id, article.Created, article.Id));
+                await Db.Favorites.PutAsync(transaction, favorite);
             if (likes == false)
-                await Db.Favorites.DeleteAsync(transaction, (viewer.Id, article.Created, article.Id));
+                await Db.Favorites.DeleteAsync(transaction, Db.Favorites.KeyOf(favorite));
             return new { article = await viewer.ViewAsync(transaction, article) };
         });
 

@@ -28,8 +28,10 @@ record Viewer(Guid Id)
     public static ValueTask<Viewer?> BindAsync(HttpContext http) =>
         new(new Viewer(Guid.TryParse(http.User.FindFirstValue(ClaimTypes.NameIdentifier), out var id) ? id : default));
 
+    public Favorite FavoriteOf(Article article) => new(Id, article.Created, article.Id);
+
     public async Task<bool> LikesAsync(ITransactionalReader reader, Article article) =>
-        await Db.Favorites.GetAsync(reader, (Id, article.Created, article.Id)) is not null;
+        await Db.Favorites.GetAsync(reader, Db.Favorites.KeyOf(FavoriteOf(article))) is not null;
 
     public async Task<ProfileView> ViewProfileAsync(ITransactionalReader reader, Guid userId)
     {

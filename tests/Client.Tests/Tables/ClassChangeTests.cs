@@ -150,11 +150,16 @@ public sealed class ClassChangeTests : TableTestBase
             var json = new JsonSerializerOptions(JsonSerializerDefaults.Web);
             if (isStoredByName)
                 json.Converters.Add(new JsonStringEnumConverter());
-            var client = (await Cluster.ConnectAsync(o => o with { Serializer = new JsonTikvSerializer(json) })).Transactions;
+            var client = (
+                await Cluster.ConnectAsync(o => o with { Serializer = new JsonTikvSerializer(json) })
+            ).Transactions;
             var older = new TikvTable<Box<Status>, int>("box", b => b.Id);
             await client.RunAsync(t => older.PutAsync(t, new(1, Status.Paid)));
             var unprepared = new TikvTable<Box<RenamedStatus>, int>("box", b => b.Id);
-            Assert.Contains(".Rename(\"value.=Paid\", \"=Settled\")", await RefusalOfAsync(() => unprepared.GetAsync(client, 1)));
+            Assert.Contains(
+                ".Rename(\"value.=Paid\", \"=Settled\")",
+                await RefusalOfAsync(() => unprepared.GetAsync(client, 1))
+            );
 
             var newer = new TikvTable<Box<RenamedStatus>, int>("box", b => b.Id);
             newer.Migration(1).Rename("value.=Paid", "=Settled");

@@ -110,7 +110,7 @@ public sealed class RollingDeploymentTests : IAsyncLifetime
         var publish = new Request(HttpMethod.Post, "articles", new { article }, _authors[0].Token);
         Assert.Equal(HttpStatusCode.InternalServerError, (await forgotten.SendAsync(publish)).StatusCode);
         Assert.Equal(HttpStatusCode.InternalServerError, (await forgotten.SendAsync(list)).StatusCode);
-        await forgotten.PrintsAsync($"doesn't declare the steps of Migration({migration})");
+        await forgotten.PrintsAsync($"whose Migration({migration}) was activated");
         await forgotten.KillAsync();
         await KeepServingAsync($"activated migration {migration}");
     }

@@ -35,6 +35,7 @@ public sealed class TikvTable<T, TKey>
     where TKey : notnull
 {
     private readonly TableSchema<T, TKey> _schema;
+    private readonly Func<T, TKey> _keyOf;
 
     /// <summary>Declares a table. Its first write creates it.</summary>
     /// <param name="name">Identifies the table in its keyspace. It cannot contain a dot.</param>
@@ -48,6 +49,7 @@ public sealed class TikvTable<T, TKey>
     {
         ArgumentNullException.ThrowIfNull(key);
         _schema = new(name, key, isPartitioned);
+        _keyOf = key;
         if (isPartitioned && _schema.KeyType.Elements.Length < 2)
             throw new ArgumentException(
                 $"table {name} is partitioned, so its key is a tuple that begins with the partition"
@@ -58,6 +60,9 @@ public sealed class TikvTable<T, TKey>
     public string Name => _schema.Name;
 
     private TableSection Records => _schema.Keys.Records;
+
+    /// <summary>Returns a record's primary key.</summary>
+    public TKey KeyOf(T record) => _keyOf(record ?? throw new ArgumentNullException(nameof(record)));
 
     /// <summary>Declares an index. If the table exists, it needs <see cref="TikvIndex{T}.BuildAsync"/>.</summary>
     /// <exception cref="InvalidOperationException">The table is in use already.</exception>

@@ -149,11 +149,11 @@ internal sealed class Compatibility
     {
         var codec = _table.Codec;
         if (codec.Newest < _definition.RequiredMigration)
-            return codec.UndeclaredError(_definition.RequiredMigration);
+            return codec.OutdatedError(_definition.RequiredMigration);
         for (var number = _definition.OldestForm + 1; number <= codec.Newest; number++)
         {
             if (codec.Migrations.GetValueOrDefault(number) is not { Steps.Count: > 0 } own)
-                return codec.UndeclaredError(number);
+                return codec.MissingStepsError(number);
             if (_definition.Migrations.TryGetValue(number, out var active) && active != own.ToString())
                 return $"Migration({number}) of table {_table.Name} is active as {active}, but this program declares "
                     + $"{own}: restore its steps, and put further ones into a new migration";

@@ -45,21 +45,25 @@ internal sealed class RecordCodec(string table)
     public List<MigrationStep> StepsBetween(int from, int to)
     {
         if (from > to)
-            throw new TableDefinitionException(UndeclaredError(from));
+            throw new TableDefinitionException(OutdatedError(from));
         var steps = new List<MigrationStep>();
         for (var number = from + 1; number <= to; number++)
         {
             if (Migrations.GetValueOrDefault(number) is not { Steps.Count: > 0 } migration)
-                throw new TableDefinitionException(UndeclaredError(number));
+                throw new TableDefinitionException(MissingStepsError(number));
             steps.AddRange(migration.Steps);
         }
 
         return steps;
     }
 
-    public string UndeclaredError(int number) =>
-        $"this program cannot use table {table}, because it doesn't declare the steps of Migration({number}): "
-        + "deploy a version that does";
+    public string OutdatedError(int active) =>
+        $"this program is too old for table {table}, whose Migration({active}) was activated: "
+        + "deploy a version that declares it";
+
+    public string MissingStepsError(int number) =>
+        $"table {table} may have records that need the steps of Migration({number}), but this program declares none: "
+        + "keep them until the table's RewriteAsync has finished";
 
     /// <summary>Returns the JSON of a stored value in a form that is at least as new.</summary>
     public byte[] Upgrade(byte[] value, int form, ITikvSerializer serializer)

@@ -106,7 +106,11 @@ internal sealed class ShapeDifference
         }
 
         foreach (var path in _own.Required.Where(path => added.Contains(path) || _stored.AddedAt.ContainsKey(path)))
-            yield return new(path, $"{Quote(path)} is required, but older records lack it", $".Add({Quote(path)}, _ => …)");
+            yield return new(
+                path,
+                $"{Quote(path)} is required, but older records lack it",
+                $".Add({Quote(path)}, _ => …)"
+            );
     }
 
     private bool IsRename(string path, string newPath) =>
