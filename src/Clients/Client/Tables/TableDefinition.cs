@@ -118,7 +118,13 @@ internal sealed class TableDefinition
         var scan = reader.ScanAsync(range, new ScanOptions { Limit = 1 }, cancellation);
         if (await scan.ToListAsync(cancellation).ConfigureAwait(false) is not [var first])
             return null;
-        if (first.Key == range.Start)
+        return OfFirstPair(table, first);
+    }
+
+    /// <inheritdoc cref="ReadAsync" path="/exception"/>
+    public static TableDefinition OfFirstPair(string table, Pair first)
+    {
+        if (first.Key == TableKeys.RangeOf(table).Start)
             return Parse(table, first);
         return new TableDefinition
         {

@@ -6,6 +6,18 @@ namespace TiKvActors.Client;
 public static class TikvTables
 {
     /// <summary>
+    /// Returns the names of the tables that have keys, in the order of their keys. These include tables that are being
+    /// dropped, or have lost their definitions. It reads one key of each table.
+    /// </summary>
+    public static IAsyncEnumerable<string> ListAsync(
+        ITransactionalReader reader,
+        CancellationToken cancellationToken = default
+    ) =>
+        StoredTable
+            .ListAsync(StoredTable.ReaderOf(reader), KeyRange.All, cancellationToken)
+            .Select(table => table.Name);
+
+    /// <summary>
     /// Deletes a table of any size, with its definition, its indexes and its references to other tables. All programs
     /// are refused while this runs, for at least three seconds; a later write creates the table again. After a failure,
     /// call it again.

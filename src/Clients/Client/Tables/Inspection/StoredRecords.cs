@@ -1,0 +1,76 @@
+using System.Runtime.CompilerServices;
+using System.Text.Json;
+using System.Text.Unicode;
+using TiKvActors.Client.Reads;
+using TiKvActors.Protocol.Keys;
+
+namespace TiKvActors.Client.Tables;
+
+/// <summary>Reads the records of a table as they are stored, without its class and its migrations.</summary>
+internal sealed class StoredRecords(ISnapshot snapshot, string table, TableDefinition definition)
+{
+    /// <summary>A scan reads at most this many keys of a partition's indexes before it skips to the records.</summary>
+    private const int BatchKeys = 128;
+
+    private static readonly JsonDocumentOptions _json = new() { MaxDepth = 1000 };
+
+    public TableSection Section { get; } = new TableKeys(table, definition.IsPartitioned).Records;
+
+    /// <returns>Null if the value is not a JSON object.</returns>
+    public static JsonElement? TryParse(byte[] value)
+    {
+        try
+        {
+            var isObject = value.AsSpan().TrimStart(" \t\r\n"u8) is [(byte)'{', ..] && Utf8.IsValid(value);
+            return isObject ? JsonElement.Parse(value, _json) : null;
+        }
+        catch (JsonException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Returns whether a value lacks a migration that is active.</summary>
+    public bool HasOlderForm(byte[] value) => RecordCodec.Unmark(value).Form < definition.Migration;
+
+    /// <summary>
+    /// Returns the records in key order, among the other keys that were read, so that callers can limit their work.
+    /// <see cref="Section"/> tells them apart.
+    /// </summary>
+    /// <param name="from">The first key. Empty: the table's.</param>
+    public async IAsyncEnumerable<Pair> ScanAsync(
+        TikvBytes from,
+        bool keysOnly,
+        [EnumeratorCancellation] CancellationToken cancellation = default
+    )
+    {
+        var rest = from.IsEmpty ? Section.Bounds : Section.Bounds with { Start = from };
+        var options = new ScanOptions { Limit = Section.IsPartitioned ? BatchKeys : null, KeysOnly = keysOnly };
+        while (true)
+        {
+            byte[]? last = null;
+            await foreach (var pair in snapshot.ScanAsync(rest, options, cancellation).ConfigureAwait(false))
+            {
+                last = pair.Key;
+                yield return pair;
+            }
+
+            if (last is null || !Section.IsPartitioned)
+                yield break;
+            rest = RestAfter(rest, last);
+        }
+    }
+
+    /// <summary>Skips the sections of a key's partition that precede its records.</summary>
+    private KeyRange RestAfter(KeyRange range, byte[] key)
+    {
+        if (TupleEncoding.TryReadParts(key) is [_, var partition, ..])
+        {
+            TikvBytes records = Section.KeyOf(new List<object?> { partition });
+            if (records.Span.SequenceCompareTo(key) > 0)
+                return range with { Start = records };
+        }
+
+        return ContinuationToken.RestAfter(range, key);
+    }
+}

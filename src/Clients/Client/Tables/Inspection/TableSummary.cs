@@ -1,0 +1,117 @@
+using System.Globalization;
+using TiKvActors.Client.Admin;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
+
+namespace TiKvActors.Client.Tables;
+
+/// <summary>What the command line and the console show about a table.</summary>
+/// <param name="Records">Null if the table has no usable definition.</param>
+/// <param name="HasMoreRecords">True if the count has stopped at its limit.</param>
+/// <param name="RegionBytes">
+/// PD's estimate for the regions that hold the table, with their other keys and old versions. Null if PD is TiKV's, or
+/// the user lacks the grant monitor.
+/// </param>
+internal sealed record TableSummary(StoredTable Table, long? Records, bool HasMoreRecords, long? RegionBytes)
+{
+    private const int MaxCountedKeys = 100_000;
+
+    /// <summary>Stores can't tell the records of partitions from index entries, so the client reads the keys.</summary>
+    private const int MaxScannedKeys = 10_000;
+
+    public string RecordsText =>
+        string.Create(CultureInfo.InvariantCulture, $"{(HasMoreRecords ? "at least " : "")}{Records:N0}");
+
+    public string RegionBytesText => RegionBytes is { } bytes ? $"about {Sizes.Text(bytes)}" : "unknown";
+
+    public string MigrationText =>
+        Table.Definition is not { RequiredMigration: > 0 } stored
+            ? ""
+            : (stored.Migration > 0 ? $"{stored.Migration} active" : "none active")
+                + (stored.RequiredMigration > stored.Migration ? $", {stored.RequiredMigration} required" : "")
+                + (stored.OldestForm < stored.Migration ? ", older forms may remain" : "");
+
+    public IEnumerable<KeyValuePair<string, IndexDefinition>> Indexes => Table.Definition?.Indexes ?? [];
+
+    public static string StateOf(IndexDefinition index) =>
+        index.IsComplete ? "ready"
+        : index.IsBeingBuilt ? "building"
+        : "being dropped";
+
+    /// <summary>Returns, for example, "email (unique, building)".</summary>
+    public static string Describe(string name, IndexDefinition index) =>
+        $"{name} ({(index.IsUnique ? "unique, " : "")}{(index.Parent is null ? "" : $"refers to {index.Parent}, ")}"
+        + $"{StateOf(index)})";
+
+    /// <summary>Describes the tables of a client's keyspace. The time doesn't grow with their sizes.</summary>
+    public static async Task<List<TableSummary>> ListAsync(TikvClient client, CancellationToken cancellation)
+    {
+        using var snapshot = await client.Transactions.SnapshotAsync(cancellation).ConfigureAwait(false);
+        var tables = StoredTable.ListAsync(StoredTable.ReaderOf(snapshot), KeyRange.All, cancellation);
+        var summaries = new List<TableSummary>();
+        var hasSizes = !client.Connection.Pd.IsTikv;
+        await foreach (var table in tables.ConfigureAwait(false))
+        {
+            var (records, hasMore) = await CountAsync(snapshot, table, cancellation).ConfigureAwait(false);
+            var bytes = hasSizes ? await SumRegionsAsync(client, table, cancellation).ConfigureAwait(false) : null;
+            hasSizes = bytes is not null;
+            summaries.Add(new TableSummary(table, records, hasMore, bytes));
+        }
+
+        return summaries;
+    }
+
+    private static async Task<(long? Records, bool HasMore)> CountAsync(
+        ISnapshot snapshot,
+        StoredTable table,
+        CancellationToken cancellation
+    )
+    {
+        if (table.Definition is not { Defect: null } definition)
+            return (null, false);
+        var records = new StoredRecords(snapshot, table.Name, definition);
+        if (!definition.IsPartitioned)
+        {
+            var bounds = records.Section.Bounds;
+            var count = await snapshot.CountAsync(bounds, MaxCountedKeys, cancellation).ConfigureAwait(false);
+            return (count, count == MaxCountedKeys);
+        }
+
+        var scan = records.ScanAsync(from: default, keysOnly: true, cancellation).Take(MaxScannedKeys);
+        var keys = await scan.ToListAsync(cancellation).ConfigureAwait(false);
+        return (keys.Count(records.Section.Contains), keys.Count == MaxScannedKeys);
+    }
+
+    private static async Task<long?> SumRegionsAsync(
+        TikvClient client,
+        StoredTable table,
+        CancellationToken cancellation
+    )
+    {
+        var keys = client.Connection.TxnKeys;
+        var range = TableKeys.RangeOf(table.Name);
+        var request = new ListRegionsRequest
+        {
+            StartKey = keys.ToRegionKey(keys.ToRequestStart(range.Start.Span)),
+            EndKey = keys.ToRegionKey(keys.ToRequestEnd(range.End.Span)),
+        };
+        try
+        {
+            var bytes = 0L;
+            while (true)
+            {
+                var page = await client
+                    .Connection.AskPdAsync<ListRegionsResponse>("listing the regions", request.Clone, cancellation)
+                    .ConfigureAwait(false);
+                bytes += page.Regions.Sum(region => (long)(region.Statistics?.ApproximateSize ?? 0));
+                if (!page.HasMore)
+                    return bytes;
+                request.StartKey = page.Regions[^1].Region.EndKey;
+            }
+        }
+        catch (PermissionDeniedException)
+        {
+            return null;
+        }
+    }
+}
