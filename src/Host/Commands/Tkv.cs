@@ -98,7 +98,13 @@ internal static class Tkv
             ServerCommand.Create(),
             CertCommand.Create()
         );
-        root.AddGroup("Read and write", RawCommand.Create(), TxnCliCommand.Create(), new WatchCommand().Create());
+        root.AddGroup(
+            "Read and write",
+            RawCommand.Create(),
+            TxnCliCommand.Create(),
+            TableCommand.Create(),
+            new WatchCommand().Create()
+        );
         root.AddGroup(
             "Operate",
             CtlCommand.Create(),

@@ -12,14 +12,32 @@ namespace TiKvActors.Host.Commands.Data;
 /// <summary>The commands <c>import</c> and <c>export</c> of <c>tkv raw</c>, or of <c>tkv txn</c>.</summary>
 internal sealed class ImportExportCommands(CommonOptions common, KeyNotation keys, bool isTransactional)
 {
-    private const int PageChars = 64 * 1024;
-
     /// <summary>Smaller files take only seconds anyway, and are not worth regions of their own.</summary>
     private const long MinBulkBytes = 32 << 20;
 
     private string Parent => isTransactional ? "txn" : "raw";
 
     public IEnumerable<Command> Create() => [Import(), Export()];
+
+    public static Option<string?> OutputOption() =>
+        new("--output")
+        {
+            Description = "New file to write; it is named FILE.partial until it is complete (default: standard output)",
+            HelpName = "FILE",
+        };
+
+    public static Option<string?> AtOption() =>
+        new("--at") { Description = $"Time of the snapshot (default: now): {PastTimeParser.Forms}", HelpName = "TIME" };
+
+    public static async Task<ISnapshot> SnapshotAsync(
+        TikvClient client,
+        ParseResult parsed,
+        Option<string?> at,
+        CancellationToken cancellation
+    ) =>
+        parsed.GetValue(at) is { } time
+            ? client.Transactions.SnapshotAt(await PastTimeParser.ParseAsync(at.Name, time, client, cancellation))
+            : await client.Transactions.SnapshotAsync(cancellation);
 
     private Command Import()
     {
@@ -206,16 +224,8 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
                 + "jsonl: JSON lines for other programs, in which a JSON value stays JSON",
             DefaultValueFactory = _ => "escaped",
         }.AcceptOnlyFromAmong("escaped", "jsonl");
-        var path = new Option<string?>("--output")
-        {
-            Description = "New file to write; it is named FILE.partial until it is complete (default: standard output)",
-            HelpName = "FILE",
-        };
-        var at = new Option<string?>("--at")
-        {
-            Description = $"Time of the snapshot (default: now): {PastTimeParser.Forms}",
-            HelpName = "TIME",
-        };
+        var path = OutputOption();
+        var at = AtOption();
         var command = new Command(
             "export",
             "Print every key of a range with its value, in key order\n\n"
@@ -247,28 +257,9 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
                         + "give --api v2 if the stores have storage.api-version = 2, "
                         + "--api v1ttl if they only have storage.enable-ttl = true, and otherwise --api v1"
                 );
-            using var file = parsed.GetValue(path) is { } name and not "-" ? new ExportFile(name) : null;
-            Action<string> write = file is null ? parsed.InvocationConfiguration.Output.Write : file.Write;
-            var progress = new ProgressLine(
-                parsed.InvocationConfiguration.Error,
-                "export",
-                null,
-                !Console.IsErrorRedirected
-            );
-            // The console doesn't buffer, and a system call for each line would cost more than producing the
-            // line.
-            using var page = new StringWriter();
-            var output = new Output(page, TextWriter.Null, console.Json);
-            long count = 0,
-                bytes = 0;
-            using var snapshot = parsed.GetValue(at) switch
-            {
-                _ when !isTransactional => null,
-                null => await client.Transactions.SnapshotAsync(cancellation),
-                { } time => client.Transactions.SnapshotAt(
-                    await PastTimeParser.ParseAsync(at.Name, time, client, cancellation)
-                ),
-            };
+            using var writer = new ExportWriter(parsed, path, console);
+            var output = writer.Output;
+            using var snapshot = isTransactional ? await SnapshotAsync(client, parsed, at, cancellation) : null;
             var pairs = snapshot?.ScanAsync(range.Start, range.End, null, cancellation)
                 ?? client.Raw.ScanAsync(range.Start, range.End, null, cancellation);
             var lines =
@@ -296,25 +287,14 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
                 else
                     output.Line(line.Format(isHex));
 
-                bytes += line.Key.Length + line.Value.Length + 2;
-                progress.Report(++count, bytes);
-                if (page.GetStringBuilder().Length >= PageChars)
-                    Print();
+                writer.EndRow(line.Key.Length + line.Value.Length + 2);
             }
 
             if (hasMarkers)
                 output.Line(PairParser.EndMarker);
-            Print();
-            file?.Complete();
-            progress.Done();
-            if (count == 0)
+            writer.Complete();
+            if (writer.Rows == 0)
                 await new OtherKindHint(isTransactional).PrintAsync(client, range, "export", console, cancellation);
-
-            void Print()
-            {
-                write(page.ToString());
-                page.GetStringBuilder().Clear();
-            }
         });
     }
 }
