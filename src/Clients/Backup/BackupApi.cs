@@ -56,6 +56,7 @@ public sealed class BackupApi
     /// meanwhile, they stay fenced until it is retried, which resumes it, or until <see cref="ImportApi.AbortAsync"/>.
     /// </summary>
     /// <exception cref="TargetNotEmptyException">A range has keys.</exception>
+    /// <exception cref="InvalidRequestException">The backup needs <see cref="RestoreOptions.Force"/>.</exception>
     /// <inheritdoc cref="CompareAsync" path="/exception"/>
     public Task<RestoreResult> RestoreAsync(
         BackupLocation location,
@@ -91,7 +92,8 @@ public sealed class BackupApi
     /// <returns>The timestamp with which another flashback undoes this one.</returns>
     /// <exception cref="InvalidRequestException">
     /// The range is empty or inverted, or the timestamp is in the future. Or the keyspace is DEFAULT, and only clients
-    /// without a keyspace have keys in the range.
+    /// without a keyspace have keys in the range. Or the range has only a part of a table, or of tables that refer to
+    /// each other, now or at the timestamp.
     /// </exception>
     /// <exception cref="SnapshotTooOldException">The versions of that time are gone. Nothing has changed.</exception>
     public Task<ulong> FlashbackAsync(
@@ -99,12 +101,22 @@ public sealed class BackupApi
         TikvBytes end,
         ulong timestamp,
         CancellationToken cancellationToken = default
+    ) => FlashbackAsync(start, end, timestamp, force: false, cancellationToken);
+
+    /// <inheritdoc cref="FlashbackAsync(TikvBytes, TikvBytes, ulong, CancellationToken)"/>
+    /// <remarks>With <c>force</c>, the range may have only a part of a table, or of related tables.</remarks>
+    public Task<ulong> FlashbackAsync(
+        TikvBytes start,
+        TikvBytes end,
+        ulong timestamp,
+        bool force,
+        CancellationToken cancellationToken = default
     )
     {
         RowRange.Check(start, end);
         return BulkClient.RunAsync(
             _client,
-            cluster => new FlashbackJob(cluster, start, end, timestamp).RunAsync(cancellationToken),
+            cluster => new FlashbackJob(cluster, start, end, timestamp).RunAsync(force, cancellationToken),
             cancellationToken
         );
     }

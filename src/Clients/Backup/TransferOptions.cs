@@ -137,6 +137,9 @@ public sealed record RestoreOptions : TransferOptions
     /// </summary>
     public bool SkipGrants { get; init; }
 
+    /// <summary>Allows a backup that has only a part of a table, or of tables that refer to each other.</summary>
+    public bool Force { get; init; }
+
     /// <summary>
     /// Takes the transactional keys as they were at this timestamp, from a log and the newest full backup before it.
     /// <see cref="ulong.MaxValue"/> is the end of the log. <see cref="Name"/> may then name the log or the full backup.

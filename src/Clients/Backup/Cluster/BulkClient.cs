@@ -37,6 +37,8 @@ internal sealed class BulkClient(TikvClient client)
 
     public AdminApi Admin => client.Admin;
 
+    public ITransactionClient Transactions => client.Transactions;
+
     public APIVersion ApiVersion => Connection.Keys.ApiVersion;
 
     /// <summary>

@@ -3,6 +3,7 @@ using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Imports;
 using TiKvActors.Client;
+using TiKvActors.Client.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Routing;
@@ -25,7 +26,7 @@ internal sealed class FlashbackJob(BulkClient cluster, TikvBytes start, TikvByte
         : [RowRange.Of(cluster.Connection.TxnKeys, cluster.Connection.Environment.Options.Keyspace, start, end)];
 
     /// <returns>A timestamp from just before the flashback.</returns>
-    public async Task<ulong> RunAsync(CancellationToken cancellation)
+    public async Task<ulong> RunAsync(bool force, CancellationToken cancellation)
     {
         var startTs = await cluster.TimestampAsync(cancellation);
         if (version >= startTs)
@@ -39,6 +40,8 @@ internal sealed class FlashbackJob(BulkClient cluster, TikvBytes start, TikvByte
         await CheckSafePointAsync(cancellation);
         await CheckVersionsAsync(cancellation);
         await CheckKeyspaceAsync(startTs, cancellation);
+        if (!force)
+            await CheckTablesAsync(startTs, cancellation);
         foreach (var range in _ranges)
         {
             await WaitForOldTransactionsAsync(range, cancellation);
@@ -100,6 +103,21 @@ internal sealed class FlashbackJob(BulkClient cluster, TikvBytes start, TikvByte
         var outside = new KeysWithoutKeyspace(cluster, start, end);
         if (await outside.AreOverlookedAsync(keyspace, KeyKinds.Transactional, [version, startTs], cancellation))
             throw new InvalidRequestException($"there is nothing to revert: {KeysWithoutKeyspace.Hint}");
+    }
+
+    private async Task CheckTablesAsync(ulong startTs, CancellationToken cancellation)
+    {
+        using var past = cluster.Transactions.SnapshotAt(version);
+        using var present = cluster.Transactions.SnapshotAt(startTs);
+        FirstPairReader[] states = [StoredTable.ReaderOf(past), StoredTable.ReaderOf(present)];
+        try
+        {
+            await TableRangeCheck.RunAsync(new(start, end), "the range", "Widen the range", states, cancellation);
+        }
+        catch (ServerErrorException e) when (e.ClosedBy is not null)
+        {
+            // An interrupted flashback has fenced a region, and has done this before.
+        }
     }
 
     private async Task CheckSafePointAsync(CancellationToken cancellation)

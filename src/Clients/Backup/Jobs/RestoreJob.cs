@@ -5,6 +5,7 @@ using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Imports;
 using TiKvActors.Client;
 using TiKvActors.Client.Admin;
+using TiKvActors.Client.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -116,6 +117,8 @@ internal sealed class RestoreJob
             _options.OnNotice?.Invoke(omission);
         }
 
+        if (!_options.Force)
+            await CheckTablesAsync(cancellation);
         var job = new ImportJob(_cluster, _options);
         var parts = _sections
             .SelectMany(s => s.Parts.Where(p => p.File is not null).Select(p => (Range: s.RangeOf(p), File: p.File!)))
@@ -212,6 +215,22 @@ internal sealed class RestoreJob
         }
 
         return comparisons;
+    }
+
+    /// <summary>The target must be empty, so only the backup can have tables in the range.</summary>
+    private async Task CheckTablesAsync(CancellationToken cancellation)
+    {
+        foreach (var section in _sections.Where(s => s.Range.Kind == KeyKind.Transactional))
+        {
+            var saved = section.Range;
+            await TableRangeCheck.RunAsync(
+                new(saved.UserKeyOf(saved.Start), saved.UserKeyOf(saved.End)),
+                $"backup {_files.Name}",
+                "Restore a backup of a wider range",
+                [new SectionReader(_files, section).ReadFirstAsync],
+                cancellation
+            );
+        }
     }
 
     private IEnumerable<SavedKeyspace> SelectedKeyspaces() =>

@@ -3,6 +3,7 @@ using System.Diagnostics;
 using TiKvActors.Backup;
 using TiKvActors.Client;
 using TiKvActors.Host.Commands.Common;
+using TiKvActors.Host.Commands.Data;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands.Backups;
@@ -50,6 +51,7 @@ internal sealed class BackupCommand
             Description =
                 "Leave the cluster's grants and access control as they are, even if that opens protected keys",
         };
+        var force = TableCommand.Force();
         var command = new Command(
             "restore",
             "Restore a backup into empty keyspaces or ranges\n\n"
@@ -69,6 +71,7 @@ internal sealed class BackupCommand
             _flags.Only,
             settings,
             skipGrants,
+            force,
             _flags.Via,
             _flags.Rate,
             _flags.KeyFile,
@@ -80,6 +83,7 @@ internal sealed class BackupCommand
             {
                 WithSettings = parsed.GetValue(settings),
                 SkipGrants = parsed.GetValue(skipGrants),
+                Force = parsed.GetValue(force),
                 Route = _flags.ReadRoute(parsed),
             };
             await using var client = await _common.ConnectAsync(parsed, cancellation);

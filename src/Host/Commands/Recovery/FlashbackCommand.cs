@@ -1,6 +1,7 @@
 using System.CommandLine;
 using TiKvActors.Backup;
 using TiKvActors.Host.Commands.Common;
+using TiKvActors.Host.Commands.Data;
 using TiKvActors.Host.Commands.Transactions;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -22,6 +23,7 @@ internal static class FlashbackCommand
             HelpName = "TIME",
             Required = true,
         };
+        var force = TableCommand.Force();
         var command = new Command(
             "flashback",
             "Undo recent changes of transactional keys\n\n"
@@ -33,6 +35,7 @@ internal static class FlashbackCommand
         {
             all,
             to,
+            force,
             common.Keyspace,
         };
         var bounds = new RangeArguments(command, keys, needsBounds: true, all);
@@ -44,7 +47,8 @@ internal static class FlashbackCommand
             output.Message(
                 $"going back to {TimestampCommand.Time(time)}; if interrupted, repeat it with --to {timestamp}"
             );
-            var undo = await client.Backups.FlashbackAsync(range.Start, range.End, timestamp, cancellation);
+            var isForced = parsed.GetValue(force);
+            var undo = await client.Backups.FlashbackAsync(range.Start, range.End, timestamp, isForced, cancellation);
             output.Message($"done; --to {undo} undoes it, until garbage collection passes that time (tkv ctl gc)");
             if (!parsed.GetValue(all))
                 await NoKeyspaceHint.WarnIfLeftOutAsync(client, range, timestamp, output, cancellation);
