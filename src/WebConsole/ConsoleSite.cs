@@ -37,6 +37,8 @@ public sealed class ConsoleSite(ConsoleOptions options)
         ["transactions"] = typeof(TransactionsPage),
         ["backups"] = typeof(BackupsPage),
         ["data"] = typeof(DataPage),
+        ["tables"] = typeof(TablesPage),
+        ["table"] = typeof(TablePage),
         ["key"] = typeof(KeyPage),
         ["watch"] = typeof(WatchPage),
         ["access"] = typeof(AccessPage),

@@ -216,6 +216,7 @@ public sealed class ConsoleBrowserTests
             "/heat",
             "/transactions",
             "/data",
+            "/tables",
             "/key?key=k",
             "/backups",
             "/events",
@@ -302,6 +303,9 @@ public sealed class ConsoleBrowserTests
         using var action = await http.PostAsync("/actions/pause-scheduler?scheduler=balance-leader", null);
         using var data = await http.GetAsync("/data");
         Assert.Equal((403, 403), ((int)action.StatusCode, (int)data.StatusCode));
+        using var tables = await http.GetAsync("/tables");
+        using var records = await http.GetAsync("/table?name=order");
+        Assert.Equal((403, 403), ((int)tables.StatusCode, (int)records.StatusCode));
 
         bool IsLoaded() =>
             File.ReadAllText($"/proc/{playground.Id}/maps").Contains("TiKvActors.WebConsole", StringComparison.Ordinal);

@@ -21,6 +21,7 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
     [InlineData("/access", "Every client that can connect")]
     [InlineData("/backups", "Unfinished imports")]
     [InlineData("/data?kind=transactional", "Read-only")]
+    [InlineData("/tables", "There are no tables here")]
     [InlineData("/key?key=absent&kind=transactional", "The key has no value")]
     [InlineData("/events?kind=membership", "joined the cluster")]
     [InlineData("/settings", "tikv.pd.replica-schedule-limit")]
@@ -70,6 +71,9 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
             ("GET /data?prefix=%5Cq", 400, "malformed escape"),
             ("GET /data?prefix=a&from=b", 400, "begin with the prefix"),
             ("GET /data?kind=unknown", 400, "no unknown keys"),
+            ("GET /tables?keyspace=absent", 404, "no keyspace absent"),
+            ("GET /table", 400, "name is missing"),
+            ("GET /table?name=absent", 404, "no table absent"),
             ("GET /key", 400, "key is missing"),
             ("GET /events?kind=x", 400, "one of other"),
             ("GET /settings?show=1", 400, "one of changed"),

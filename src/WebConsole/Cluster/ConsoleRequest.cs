@@ -14,7 +14,7 @@ public sealed class ConsoleRequest : IAsyncDisposable
 {
     private const int ScanPagePairs = 16;
 
-    private readonly Dictionary<string, TikvClient> _clients = [];
+    private readonly Dictionary<(string? Keyspace, bool ScansValues), TikvClient> _clients = [];
     private readonly ClusterCache _cache;
     private readonly TimeSpan _timeout;
 
@@ -68,18 +68,19 @@ public sealed class ConsoleRequest : IAsyncDisposable
     /// <summary>Returns the path of a request as links have it: relative to the console's own.</summary>
     internal static string PathOf(HttpRequest request) => request.Path.Value is ['/', .. var rest] ? rest : "";
 
+    /// <param name="scansValues">If true, scans have small pages, because a value can have megabytes.</param>
     /// <exception cref="HttpErrorException">The node has no client ports.</exception>
-    internal TikvClient Client(string? keyspace = null)
+    internal TikvClient Client(string? keyspace = null, bool scansValues = true)
     {
-        if (_clients.TryGetValue(keyspace ?? "", out var client))
+        if (_clients.TryGetValue((keyspace, scansValues), out var client))
             return client;
-        return _clients[keyspace ?? ""] = new TikvClient(
+        return _clients[(keyspace, scansValues)] = new TikvClient(
             ClientOptions with
             {
                 Keyspace = keyspace,
                 CallTimeout = _timeout,
                 ConnectTimeout = _timeout,
-                ScanPagePairs = ScanPagePairs,
+                ScanPagePairs = scansValues ? ScanPagePairs : ClientOptions.ScanPagePairs,
             }
         );
     }

@@ -1,0 +1,82 @@
+using System.Net;
+using System.Text.RegularExpressions;
+using TiKvActors.Client;
+
+namespace TiKvActors.WebConsole.Tests;
+
+[Collection(nameof(SharedPlayground))]
+public sealed class TablePageTests(SharedPlayground cluster) : IDisposable
+{
+    private readonly HttpClient _http = new() { BaseAddress = new Uri(cluster.Management) };
+
+    public void Dispose() => _http.Dispose();
+
+    [Fact]
+    public async Task Pages_lead_from_the_list_through_the_records_of_all_partitions()
+    {
+        var (keyspace, client) = await cluster.CreateKeyspaceAsync();
+        var lines = new TikvTable<Line, (int, int)>("line", line => (line.Tenant, line.Id), isPartitioned: true);
+        // More entries than one page may read.
+        lines.MultiIndex("tag", line => Enumerable.Range(0, line.Id == 0 ? 10_500 : 1));
+        var ids = Enumerable.Range(0, 120).ToList();
+        await client.Transactions.RunAsync(t =>
+            lines.BatchPutAsync(t, [.. ids.Select(id => new Line(id / 7, id, ""))])
+        );
+
+        var list = await _http.GetStringAsync($"/tables?keyspace={keyspace}");
+        Assert.Contains("tag (ready)", list);
+        Assert.Contains(">120<", list);
+        var pages = new List<List<string[]>>();
+        for (var url = LinkOf(list, "line"); url.Length > 0; )
+        {
+            var page = await _http.GetStringAsync(url);
+            pages.Add(RowsOf(page));
+            url = LinkOf(page, "Next");
+        }
+
+        Assert.Equal([50, 50, 20], pages.Select(rows => rows.Count));
+        Assert.Equal(ids.Select(id => $"{id}"), pages.SelectMany(rows => rows, (_, cells) => cells[1]));
+        using var outside = await _http.GetAsync($"/table?keyspace={keyspace}&name=line&from=z");
+        Assert.Equal(HttpStatusCode.BadRequest, outside.StatusCode);
+    }
+
+    [Fact]
+    public async Task Page_shows_older_forms_and_other_values_without_losing_a_member()
+    {
+        var (keyspace, client) = await cluster.CreateKeyspaceAsync();
+        var lines = new TikvTable<Line, int>("line", line => line.Id);
+        lines.Migration(1).Rename("note", "text");
+        await client.Transactions.RunAsync(async transaction =>
+        {
+            await lines.PutAsync(transaction, new Line(0, 1, "<b>Zoë</b>"));
+            await transaction.PutAsync(new TupleKey("table:line", "record", 2), """{"id":2,"note":[null]}""");
+            await transaction.PutAsync(new TupleKey("table:line", "record", 3), new byte[] { 0xFF });
+        });
+
+        var page = await _http.GetStringAsync($"/table?keyspace={keyspace}&name=line");
+
+        Assert.Equal(
+            [
+                ["0", "1", "\"<b>Zoë</b>\"", ""],
+                ["", "2", "", "\"note\":[null]"],
+                ["", "", "", @"\xFF"],
+            ],
+            RowsOf(page)
+        );
+        Assert.Equal(2, Regex.Count(page, "older form"));
+        Assert.DoesNotContain("<b>", page);
+    }
+
+    private static string LinkOf(string page, string text) =>
+        WebUtility.HtmlDecode(Regex.Match(page, $"href=\"([^\"]*)\"[^>]*>{text}<").Groups[1].Value);
+
+    private static List<string[]> RowsOf(string page) =>
+        [
+            .. Regex
+                .Matches(page, "\"member\">([^<]*)<")
+                .Select(cell => WebUtility.HtmlDecode(cell.Groups[1].Value))
+                .Chunk(4),
+        ];
+
+    private sealed record Line(int Tenant, int Id, string Text);
+}
