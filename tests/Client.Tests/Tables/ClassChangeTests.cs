@@ -91,6 +91,23 @@ public sealed class ClassChangeTests : TableTestBase
         });
 
     [Fact]
+    public void Member_whose_name_looks_like_a_path_is_kept_and_can_be_renamed() =>
+        Time.Run(async () =>
+        {
+            var dotted = new TikvTable<Dotted, int>("account", a => a.Id);
+            await PutAsync(dotted, new Dotted(7, 100, "ada"));
+            await PutAsync(_accounts, new Account(7, 90));
+            Assert.Equal(new(7, 90, "ada"), await dotted.GetAsync(Client, 7));
+
+            var unprepared = new TikvTable<Owned, int>("account", a => a.Id);
+            var error = await RefusalOfAsync(() => unprepared.GetAsync(Client, 7));
+            Assert.Contains(".Rename(\"%5Bodata%2Eowner]\", \"owner\")", error);
+            var renamed = new TikvTable<Owned, int>("account", a => a.Id);
+            renamed.Migration(1).Rename("%5Bodata%2Eowner]", "owner");
+            Assert.Equal(new(7, 90, "ada"), await renamed.GetAsync(Client, 7));
+        });
+
+    [Fact]
     public void Older_program_changes_a_list_only_if_it_can_tell_the_items_apart() =>
         Time.Run(async () =>
         {
@@ -298,6 +315,8 @@ public sealed class ClassChangeTests : TableTestBase
     private sealed record Renamed(int AccountId, long Balance);
 
     private sealed record Owned(int Id, long Balance, string? Owner);
+
+    private sealed record Dotted(int Id, long Balance, [property: JsonPropertyName("[odata.owner]")] string? Owner);
 
     private sealed record Strict(int Id, long Balance)
     {

@@ -69,8 +69,11 @@ internal sealed record MigrationStep(StepKind Kind, string Path)
     }
 
     /// <summary>Returns whether an object is of the derived type that a segment such as [$type=dog] names.</summary>
-    private static bool IsOfType(JsonObject node, string segment) =>
-        segment[1..^1].Split('=', 2) is [var discriminator, var type] && $"{node[discriminator]}" == type;
+    private static bool IsOfType(JsonObject node, string segment)
+    {
+        var parts = Array.ConvertAll(segment[1..^1].Split('=', 2), RecordShape.Unescape);
+        return parts is [var discriminator, var type] && $"{node[discriminator]}" == type;
+    }
 
     private JsonNode? Visit(JsonNode? node, string[] segments, ITikvSerializer serializer)
     {
@@ -79,8 +82,8 @@ internal sealed record MigrationStep(StepKind Kind, string Path)
             case (_, []) when Kind == StepKind.Convert:
                 return Function!(node, serializer);
             case (JsonValue value, []) when Kind == StepKind.Rename && RecordShape.IsEnumValue(Path):
-                var isRenamed = value.TryGetValue(out string? text) && $"={text}" == RecordShape.NameOf(Path);
-                return isRenamed ? JsonValue.Create(NewName[1..]) : value;
+                var isRenamed = value.TryGetValue(out string? text) && $"={text}" == RecordShape.JsonNameOf(Path);
+                return isRenamed ? JsonValue.Create(RecordShape.Unescape(NewName[1..])) : value;
             case (JsonObject owner, []):
                 Change(owner, serializer);
                 break;
@@ -95,8 +98,9 @@ internal sealed record MigrationStep(StepKind Kind, string Path)
                 }
 
                 break;
-            case (JsonObject owner, [var name, .. var rest]):
-                foreach (var member in owner.Where(member => name == "*" || member.Key == name).ToList())
+            case (JsonObject owner, [var segment, .. var rest]):
+                var name = RecordShape.Unescape(segment);
+                foreach (var member in owner.Where(member => segment == "*" || member.Key == name).ToList())
                     owner[member.Key] = Visit(member.Value, rest, serializer);
                 break;
         }
@@ -106,13 +110,13 @@ internal sealed record MigrationStep(StepKind Kind, string Path)
 
     private void Change(JsonObject owner, ITikvSerializer serializer)
     {
-        var name = RecordShape.NameOf(Path);
+        var name = RecordShape.JsonNameOf(Path);
         if (Kind == StepKind.Add && !owner.ContainsKey(name))
             owner[name] = Function!(owner, serializer);
         if (Kind == StepKind.Add || !owner.TryGetPropertyValue(name, out var value))
             return;
         owner.Remove(name);
         if (Kind == StepKind.Rename)
-            owner[NewName] = value;
+            owner[RecordShape.Unescape(NewName)] = value;
     }
 }

@@ -5,7 +5,7 @@ namespace TiKvActors.Client.Tables;
 /// <para>
 /// A path joins JSON names with dots, and the record itself has the empty one. Besides names, it can contain
 /// <c>*</c> for the items of a list or the values of a dictionary, <c>[$type=dog]</c> for a derived type, and
-/// <c>=Open</c> for a value of an enum.
+/// <c>=Open</c> for a value of an enum. Within names, these signs are percent-encoded: <c>odata%2Etype</c>.
 /// </para>
 /// </summary>
 internal sealed class RecordShape
@@ -29,6 +29,16 @@ internal sealed class RecordShape
 
     /// <summary>The members without which a class cannot read a record.</summary>
     internal HashSet<string> Required { get; } = [];
+
+    /// <summary>Returns a JSON name as a part of a path.</summary>
+    public static string Escape(string name) =>
+        string.Concat(name.Select(c => "%.*[=".Contains(c) ? $"%{(int)c:X2}" : $"{c}"));
+
+    /// <summary>Reverses <see cref="Escape"/>.</summary>
+    public static string Unescape(string part) => Uri.UnescapeDataString(part);
+
+    /// <summary>Returns the JSON name with which a path ends.</summary>
+    public static string JsonNameOf(string path) => Unescape(NameOf(path));
 
     public static string Join(string parent, string name) => parent.Length == 0 ? name : $"{parent}.{name}";
 

@@ -59,7 +59,8 @@ internal sealed class ShapeReader
             var isText = json.ValueKind == JsonValueKind.String;
             if (isText || converter is not null)
                 _shape.Members[path] = RecordShape.EnumByName;
-            _shape.Members[RecordShape.Join(path, $"={(isText ? json : value)}")] = $"{number}";
+            var name = RecordShape.Escape($"{(isText ? json : value)}");
+            _shape.Members[RecordShape.Join(path, $"={name}")] = $"{number}";
         }
     }
 
@@ -77,7 +78,8 @@ internal sealed class ShapeReader
         VisitObject(path, depth, contract, inherited: []);
         foreach (var derived in contract.PolymorphismOptions?.DerivedTypes ?? [])
         {
-            var name = $"[{contract.PolymorphismOptions!.TypeDiscriminatorPropertyName}={derived.TypeDiscriminator}]";
+            var discriminator = RecordShape.Escape(contract.PolymorphismOptions!.TypeDiscriminatorPropertyName);
+            var name = $"[{discriminator}={RecordShape.Escape($"{derived.TypeDiscriminator}")}]";
             var inherited = contract.Properties.Select(property => property.Name).ToHashSet();
             VisitObject(
                 RecordShape.Join(path, name),
@@ -98,7 +100,7 @@ internal sealed class ShapeReader
             var isStored = TypeFields.IsStored(property) || TypeFields.IsPopulated(property, contract);
             if (!isStored || property.IsExtensionData || inherited.Contains(property.Name))
                 continue;
-            var member = RecordShape.Join(path, property.Name);
+            var member = RecordShape.Join(path, RecordShape.Escape(property.Name));
             if (property.IsRequired)
                 _shape.Required.Add(member);
             // The type of a member with a custom converter need not have a contract.

@@ -8,7 +8,8 @@ namespace TiKvActors.Client;
 /// a record is read. Declare all of them before the table's first use.
 /// <para>
 /// A path joins JSON names with dots, and has <c>*</c> for the items of a list or the values of a dictionary:
-/// <c>lines.*.price</c>. The functions must depend only on their argument, and cannot change a record's key.
+/// <c>lines.*.price</c>. A dot within a name is <c>%2E</c>. The functions must depend only on their argument, and
+/// cannot change a record's key.
 /// </para>
 /// </summary>
 public sealed class TableMigration

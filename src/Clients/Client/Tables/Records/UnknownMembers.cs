@@ -8,14 +8,14 @@ namespace TiKvActors.Client.Tables;
 /// </summary>
 internal sealed class UnknownMembers(IEnumerable<string> missingPaths, RecordShape stored)
 {
-    private readonly HashSet<string> _names = [.. missingPaths.Select(RecordShape.NameOf)];
+    private readonly HashSet<string> _names = [.. missingPaths.Select(RecordShape.JsonNameOf)];
 
     private readonly HashSet<string> _discriminators =
     [
         .. stored
             .Members.Keys.Select(RecordShape.NameOf)
             .Where(name => name is ['[', ..])
-            .Select(name => name[1..].Split('=')[0]),
+            .Select(name => RecordShape.Unescape(name[1..].Split('=')[0])),
     ];
 
     /// <summary>Adds the unknown members to the new node.</summary>
