@@ -1,6 +1,5 @@
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
-using TiKvActors.Client.Tests.Programs;
 
 namespace TiKvActors.Client.Tests.Tables;
 

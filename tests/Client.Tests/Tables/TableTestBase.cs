@@ -1,5 +1,3 @@
-using TiKvActors.Client.Tests.Programs;
-
 namespace TiKvActors.Client.Tests.Tables;
 
 /// <summary>A fake cluster in virtual time, so that leases cost nothing.</summary>
