@@ -3,8 +3,6 @@ namespace TiKvActors.Benchmarks.Postgres;
 /// <summary>The operations that are compared, on a database that holds the <see cref="Accounts"/>.</summary>
 internal interface IDatabase
 {
-    IArticles Articles { get; }
-
     Task<byte[]?> ReadAsync(byte[] key, CancellationToken cancellation);
 
     /// <summary>Reads the first <see cref="Workload.ScanLength"/> keys and values from a key on.</summary>

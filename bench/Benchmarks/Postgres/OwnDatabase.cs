@@ -10,8 +10,6 @@ internal sealed class OwnDatabase(ITransactionClient transactions) : IDatabase
     private static readonly ScanOptions _scan = new() { Limit = Workload.ScanLength };
     private static readonly TransactionOptions _pessimistic = new() { Pessimistic = true };
 
-    public IArticles Articles { get; } = new OwnArticles(transactions);
-
     public Task LoadAsync(CancellationToken cancellation) => LoadAsync(Accounts.Count, cancellation);
 
     public Task LoadAsync(int accounts, CancellationToken cancellation) =>

@@ -19,8 +19,8 @@ internal sealed class OwnServers : IAsyncDisposable
     private const int Stores = 3;
     private const int Regions = 100;
 
-    /// <summary>The load must not change the number of regions.</summary>
-    private static readonly string[] _settings =
+    /// <summary>The settings with which no load changes the number of regions.</summary>
+    public static readonly string[] FixedRegions =
     [
         "tikv.region.split-qps=100000000",
         "tikv.region.split-bytes=1GiB",
@@ -34,8 +34,13 @@ internal sealed class OwnServers : IAsyncDisposable
     private ProcessCluster? _cluster;
     private TikvClient? _client;
 
+    public Task<ITikvClient> StartAsync(string shape, string[] settings, CancellationToken cancellation) =>
+        shape == PostgresRun.Cluster
+            ? StartClusterAsync(settings, cancellation)
+            : StartEmbeddedAsync(settings, cancellation);
+
     /// <summary>Starts a node in this process, as an application does.</summary>
-    public async Task<ITikvClient> StartEmbeddedAsync(CancellationToken cancellation)
+    private async Task<ITikvClient> StartEmbeddedAsync(string[] settings, CancellationToken cancellation)
     {
         _application = new HostBuilder().ConfigureServices(services => services.AddTikvNode(Configure)).Build();
         await _application.StartAsync(cancellation);
@@ -48,21 +53,27 @@ internal sealed class OwnServers : IAsyncDisposable
             node.DataDirectory = _directory.FullName;
             node.ClientPortOffset = ProcessCluster.FreePortOffset(stores: 1);
             node.Port = PlaygroundAddress.PortOf(store: 1, node.ClientPortOffset);
-            node.Settings = string.Join('\n', _settings);
+            node.Settings = string.Join('\n', settings);
         }
     }
 
-    /// <summary>Starts three server processes, and divides the keys of the accounts among their regions.</summary>
-    public async Task<ITikvClient> StartClusterAsync(CancellationToken cancellation)
+    private async Task<ITikvClient> StartClusterAsync(string[] settings, CancellationToken cancellation)
     {
-        var options = ProcessCluster.Options(_directory.FullName, Stores) with { Settings = _settings };
+        var options = ProcessCluster.Options(_directory.FullName, Stores) with { Settings = settings };
         _cluster = await ProcessCluster.StartAsync(options, _ => { }, cancellation);
         _client = await _cluster.ConnectAsync(new TikvClientOptions(), cancellation);
+        return _client;
+    }
+
+    /// <summary>Divides the keys of the accounts among the regions of a cluster.</summary>
+    public async Task SplitAccountsAsync(CancellationToken cancellation)
+    {
+        if (_client is null)
+            return;
         var boundaries = Enumerable
             .Range(1, Regions - 1)
             .Select(i => (TikvBytes)LoadGenerator.Key(Accounts.Count / Regions * i));
         await _client.Admin.Regions.SplitAsync([.. boundaries], KeyKind.Transactional, cancellation);
-        return _client;
     }
 
     /// <summary>Waits until each store of a cluster leads at least a quarter of the regions.</summary>

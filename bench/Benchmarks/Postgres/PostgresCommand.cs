@@ -28,6 +28,14 @@ internal static class PostgresCommand
         var rounds = NumberOptions.Option("--rounds", "Number of turns that each database gets for a row", 3, 1, 99);
         var seconds = NumberOptions.Option("--seconds", "Duration of a turn in seconds", 3, 1, 60);
         var warmup = NumberOptions.Option("--warmup", "Seconds of load before a workload's first turn", 15, 1, 600);
+        var records = NumberOptions.Option(
+            "--records",
+            "Orders with which the table workloads begin",
+            1_000_000,
+            Orders.OrdersPerCustomer,
+            100_000_000
+        );
+        var marten = new Option<bool>("--marten") { Description = "Run the table workloads on Marten instead of SQL" };
         var postgres = new Option<string>("--postgres")
         {
             Description = "The directory of initdb and pg_ctl (default: on the PATH, or in /usr/lib/postgresql)",
@@ -42,7 +50,7 @@ internal static class PostgresCommand
 
             Compares an embedded node with one PostgreSQL, and three nodes with a PostgreSQL that has two standbys.
             Starts them in temporary directories, and runs the same workloads on them in turns. All rows take about
-            29 minutes. Nothing else should run on the machine.
+            45 minutes. Nothing else should run on the machine.
 
             Example: ./tkv measure postgres read transfer --shape embedded --callers 32
             """
@@ -54,6 +62,8 @@ internal static class PostgresCommand
             rounds,
             seconds,
             warmup,
+            records,
+            marten,
             postgres,
             alone,
             json,
@@ -70,6 +80,8 @@ internal static class PostgresCommand
                     Rounds = parsed.GetValue(rounds),
                     TurnDuration = TimeSpan.FromSeconds(parsed.GetValue(seconds)),
                     Warmup = TimeSpan.FromSeconds(parsed.GetValue(warmup)),
+                    OrderCount = parsed.GetValue(records),
+                    UsesMarten = parsed.GetValue(marten),
                 };
                 var io = parsed.InvocationConfiguration;
                 var output = new Output(io.Output, io.Error, parsed.GetValue(json));

@@ -12,9 +12,37 @@ internal sealed class PostgresDatabase(NpgsqlDataSource pool) : IDatabase
     private static readonly string _scan =
         $"SELECT k, v FROM accounts WHERE k >= $1 ORDER BY k LIMIT {Workload.ScanLength}";
 
-    public IArticles Articles => field ??= new MartenArticles(pool);
+    /// <summary>Starts a transaction again after each conflict, as ITransactionClient.RunAsync does.</summary>
+    public static async Task RetryConflictsAsync(Func<Task> transaction)
+    {
+        while (true)
+        {
+            try
+            {
+                await transaction();
+                return;
+            }
+            catch (Exception e) when (IsConflict(e))
+            {
+                // The next attempt reads what the other transaction has written.
+            }
+        }
 
-    public Task AnalyzeAsync(CancellationToken cancellation) => ExecuteAsync("VACUUM ANALYZE", [], cancellation);
+        // Marten wraps the exception.
+        static bool IsConflict(Exception e) =>
+            e.GetBaseException()
+                is PostgresException
+                {
+                    SqlState: PostgresErrorCodes.SerializationFailure or PostgresErrorCodes.DeadlockDetected,
+                };
+    }
+
+    public async Task AnalyzeAsync(CancellationToken cancellation)
+    {
+        await using var command = pool.CreateCommand("VACUUM ANALYZE");
+        command.CommandTimeout = 0;
+        await command.ExecuteNonQueryAsync(cancellation);
+    }
 
     public async Task LoadAsync(CancellationToken cancellation)
     {
@@ -80,22 +108,8 @@ internal sealed class PostgresDatabase(NpgsqlDataSource pool) : IDatabase
     public Task WriteAsync(byte[] key, byte[] value, CancellationToken cancellation) =>
         ExecuteAsync(Upsert, [key, value], cancellation);
 
-    public async Task TransferAsync(byte[] from, byte[] to, bool locks, CancellationToken cancellation)
-    {
-        while (true)
-        {
-            try
-            {
-                await TransferOnceAsync(from, to, locks, cancellation);
-                return;
-            }
-            catch (PostgresException e)
-                when (e.SqlState is PostgresErrorCodes.SerializationFailure or PostgresErrorCodes.DeadlockDetected)
-            {
-                // The transaction lost a conflict. It starts again, as in ITransactionClient.RunAsync.
-            }
-        }
-    }
+    public Task TransferAsync(byte[] from, byte[] to, bool locks, CancellationToken cancellation) =>
+        RetryConflictsAsync(() => TransferOnceAsync(from, to, locks, cancellation));
 
     /// <summary>Takes four round trips: Npgsql sends BEGIN with the first read, and both updates together.</summary>
     private async Task TransferOnceAsync(byte[] from, byte[] to, bool locks, CancellationToken cancellation)

@@ -27,61 +27,20 @@ internal sealed class PostgresRun
     /// <summary>How long each database runs a workload before its first turn, while .NET compiles the code.</summary>
     public required TimeSpan Warmup { get; init; }
 
+    /// <summary>The number of orders with which the workloads of tables begin.</summary>
+    public required int OrderCount { get; init; }
+
+    /// <summary>Whether PostgreSQL gets its orders through Marten, instead of SQL statements.</summary>
+    public required bool UsesMarten { get; init; }
+
     /// <summary>Runs the workloads on new databases.</summary>
     /// <exception cref="CommandException">A database did not start, or an operation failed.</exception>
     public async Task RunAsync(string shape, Action<PostgresRow> done, CancellationToken cancellation)
     {
         try
         {
-            using var postgresServers = Installation is null ? null : new PostgresServers(Installation);
-            await using var pool = postgresServers?.Start(standbys: shape == Cluster ? 2 : 0);
-            var postgres = pool is null ? null : new PostgresDatabase(pool);
-            if (postgres is not null)
-            {
-                await postgres.LoadAsync(cancellation);
-                await LoadArticlesAsync(postgres, cancellation);
-                await postgres.AnalyzeAsync(cancellation);
-            }
-
-            await using var servers = new OwnServers();
-            var client =
-                shape == Cluster
-                    ? await servers.StartClusterAsync(cancellation)
-                    : await servers.StartEmbeddedAsync(cancellation);
-            var ours = new OwnDatabase(client.Transactions);
-            await ours.LoadAsync(cancellation);
-            await LoadArticlesAsync(ours, cancellation);
-            await servers.WaitForBalanceAsync(cancellation);
-
-            foreach (var workload in Workloads)
-            {
-                await RunRoundAsync(new PostgresRow(shape, workload, Callers.Max()), Warmup);
-                foreach (var callers in Callers)
-                {
-                    var row = new PostgresRow(shape, workload, callers);
-                    while (row.Ours.Count < Rounds)
-                        await RunRoundAsync(row, TurnDuration);
-                    done(row);
-                }
-            }
-
-            async Task RunRoundAsync(PostgresRow row, TimeSpan duration)
-            {
-                row.Ours.Add(
-                    await TakeTurnAsync(ours, row, duration, servers.ReadCpu, servers.ReadCpuOfEach, cancellation)
-                );
-                if (postgres is not null)
-                    row.Postgres.Add(
-                        await TakeTurnAsync(
-                            postgres,
-                            row,
-                            duration,
-                            () => TimeSpan.Zero,
-                            postgresServers!.ReadCpuOfEach,
-                            cancellation
-                        )
-                    );
-            }
+            await RunAsync(shape, LoadOurAccountsAsync, LoadTheirAccountsAsync, done, cancellation);
+            await RunAsync(shape, LoadOurOrdersAsync, LoadTheirOrdersAsync, done, cancellation);
         }
         catch (Exception e) when (e is NpgsqlException or CommandException && cancellation.IsCancellationRequested)
         {
@@ -92,26 +51,85 @@ internal sealed class PostgresRun
         {
             throw new CommandException(ExitCode.Failed, $"a request to PostgreSQL failed: {e.Message}");
         }
+
+        async Task<IDatabase> LoadOurAccountsAsync(OwnServers servers)
+        {
+            var client = await servers.StartAsync(shape, OwnServers.FixedRegions, cancellation);
+            await servers.SplitAccountsAsync(cancellation);
+            var database = new OwnDatabase(client.Transactions);
+            await database.LoadAsync(cancellation);
+            await servers.WaitForBalanceAsync(cancellation);
+            return database;
+        }
+
+        async Task<IDatabase> LoadTheirAccountsAsync(NpgsqlDataSource pool)
+        {
+            var database = new PostgresDatabase(pool);
+            await database.LoadAsync(cancellation);
+            return database;
+        }
+
+        async Task<Orders> LoadOurOrdersAsync(OwnServers servers)
+        {
+            var client = await servers.StartAsync(shape, settings: [], cancellation);
+            var orders = new OwnOrders(client.Transactions, OrderCount);
+            await orders.LoadAsync(cancellation);
+            return orders;
+        }
+
+        async Task<Orders> LoadTheirOrdersAsync(NpgsqlDataSource pool)
+        {
+            Orders orders = UsesMarten ? new MartenOrders(pool, OrderCount) : new SqlOrders(pool, OrderCount);
+            await orders.LoadAsync(cancellation);
+            return orders;
+        }
     }
 
-    private async Task LoadArticlesAsync(IDatabase database, CancellationToken cancellation)
-    {
-        if (!Workloads.Any(workload => workload.UsesArticles))
-            return;
-        foreach (var articles in Article.Generate())
-            await database.Articles.InsertAsync(articles, cancellation);
-    }
-
-    private static Task<Turn> TakeTurnAsync(
-        IDatabase database,
-        PostgresRow row,
-        TimeSpan duration,
-        Func<TimeSpan> readCpu,
-        Func<TimeSpan[]> readServers,
+    /// <summary>Runs the workloads that use one kind of data, on servers of their own.</summary>
+    private async Task RunAsync<TData>(
+        string shape,
+        Func<OwnServers, Task<TData>> loadOurs,
+        Func<NpgsqlDataSource, Task<TData>> loadTheirs,
+        Action<PostgresRow> done,
         CancellationToken cancellation
     )
+        where TData : class
     {
-        var load = row.Workload.Load(row.Callers, duration) with { Warmup = _runUp };
-        return Turn.MeasureAsync(load, row.Workload.OperationOn(database), readCpu, readServers, cancellation);
+        var workloads = Workloads.OfType<Workload<TData>>().ToList();
+        if (workloads.Count == 0)
+            return;
+        using var postgresServers = Installation is null ? null : new PostgresServers(Installation);
+        await using var pool = postgresServers?.Start(standbys: shape == Cluster ? 2 : 0);
+        TData? theirs = null;
+        if (pool is not null)
+        {
+            theirs = await loadTheirs(pool);
+            await new PostgresDatabase(pool).AnalyzeAsync(cancellation);
+        }
+
+        await using var servers = new OwnServers();
+        var ours = await loadOurs(servers);
+        foreach (var workload in workloads)
+        {
+            await RunRoundAsync(workload, new PostgresRow(shape, workload, Callers.Max()), Warmup);
+            foreach (var callers in Callers)
+            {
+                var row = new PostgresRow(shape, workload, callers);
+                while (row.Ours.Count < Rounds)
+                    await RunRoundAsync(workload, row, TurnDuration);
+                done(row);
+            }
+        }
+
+        async Task RunRoundAsync(Workload<TData> workload, PostgresRow row, TimeSpan duration)
+        {
+            var load = workload.Load(row.Callers, duration) with { Warmup = _runUp };
+            row.Ours.Add(await MeasureAsync(ours, servers.ReadCpu, servers.ReadCpuOfEach));
+            if (theirs is not null)
+                row.Postgres.Add(await MeasureAsync(theirs, () => TimeSpan.Zero, postgresServers!.ReadCpuOfEach));
+
+            Task<Turn> MeasureAsync(TData data, Func<TimeSpan> readCpu, Func<TimeSpan[]> readServers) =>
+                Turn.MeasureAsync(load, workload.OperationOn(data), readCpu, readServers, cancellation);
+        }
     }
 }

@@ -5,7 +5,7 @@ namespace TiKvActors.Benchmarks.Postgres;
 
 /// <summary>An operation that both databases repeat on random keys.</summary>
 /// <param name="Id">Names the workload on the command line and in JSON.</param>
-internal sealed record Workload(string Id, string Title, Func<IDatabase, LoadGenerator.Operation> OperationOn)
+internal abstract record Workload(string Id, string Title)
 {
     public const int ScanLength = 50;
     private const int BatchKeys = 20;
@@ -13,21 +13,21 @@ internal sealed record Workload(string Id, string Title, Func<IDatabase, LoadGen
 
     public static IReadOnlyList<Workload> All { get; } =
     [
-        new("read", "read one key", Read),
-        new("scan", $"scan {ScanLength}", Scan),
-        new("write", "write one key", database => database.WriteAsync),
-        new("transfer", "transfer: read two, write both", Transfer),
-        new("hot", "transfer with locks, one of 4 hot keys", HotTransfer),
-        new("batch", $"batch get of {BatchKeys} random keys", BatchGet),
-        new("count", "count 10,000 keys", Count),
+        new Workload<IDatabase>("read", "read one key", Read),
+        new Workload<IDatabase>("scan", $"scan {ScanLength}", Scan),
+        new Workload<IDatabase>("write", "write one key", database => database.WriteAsync),
+        new Workload<IDatabase>("transfer", "transfer: read two, write both", Transfer),
+        new Workload<IDatabase>("hot", "transfer with locks, one of 4 hot keys", HotTransfer),
+        new Workload<IDatabase>("batch", $"batch get of {BatchKeys} random keys", BatchGet),
+        new Workload<IDatabase>("count", "count 10,000 keys", Count),
         // This follows the reads of accounts, because it adds keys between them.
-        new("insert", "insert a row with three index entries", Insert),
-        new("table-get", "look up by a unique index", FindArticle) { UsesArticles = true },
-        new("table-page", $"the newest {Article.PageSize} by an index", ListArticles) { UsesArticles = true },
-        new("table-insert", "insert with two indexes", InsertArticle) { UsesArticles = true },
+        new Workload<IDatabase>("insert", "insert a row with three index entries", Insert),
+        new Workload<Orders>("table-get", "look up by a unique index", FindOrder),
+        new Workload<Orders>("table-page", $"a customer's newest {Orders.PageSize}", ListOrders),
+        new Workload<Orders>("table-insert", "insert with three indexes", InsertOrder),
+        new Workload<Orders>("table-transfer", "read two, change both", ChangeOrders),
+        new Workload<Orders>("table-child", "insert a child with a reference", InsertLine),
     ];
-
-    public bool UsesArticles { get; init; }
 
     public LoadOptions Load(int callers, TimeSpan duration) =>
         new()
@@ -82,26 +82,36 @@ internal sealed record Workload(string Id, string Title, Func<IDatabase, LoadGen
     private static LoadGenerator.Operation Insert(IDatabase database) =>
         (_, value, cancellation) => database.InsertAsync([NewKey(), NewKey(), NewKey(), NewKey()], value, cancellation);
 
-    private static LoadGenerator.Operation FindArticle(IDatabase database) =>
+    private static LoadGenerator.Operation FindOrder(Orders orders) =>
         async (_, _, cancellation) =>
         {
-            if (
-                await database.Articles.FindAsync(Article.SlugOf(Random.Shared.Next(Article.Count)), cancellation)
-                is null
-            )
-                throw new CommandException(ExitCode.Failed, "a look-up did not find its article");
+            if (await orders.FindAsync(Orders.NumberOf(orders.RandomId()), cancellation) is null)
+                throw new CommandException(ExitCode.Failed, "a look-up did not find its order");
         };
 
-    private static LoadGenerator.Operation ListArticles(IDatabase database) =>
+    private static LoadGenerator.Operation ListOrders(Orders orders) =>
         async (_, _, cancellation) =>
         {
-            var page = await database.Articles.NewestOfAsync(Article.AuthorOf(Random.Shared.Next()), cancellation);
-            if (page.Count != Article.PageSize)
-                throw new CommandException(ExitCode.Failed, $"a page has only {page.Count} articles");
+            var page = await orders.NewestOfAsync(orders.RandomCustomer(), cancellation);
+            if (page.Count != Orders.PageSize)
+                throw new CommandException(ExitCode.Failed, $"a page has only {page.Count} orders");
         };
 
-    private static LoadGenerator.Operation InsertArticle(IDatabase database) =>
-        (_, _, cancellation) => database.Articles.InsertAsync([Article.Of(Random.Shared.NextInt64())], cancellation);
+    private static LoadGenerator.Operation InsertOrder(Orders orders) =>
+        (_, _, cancellation) => orders.InsertAsync(orders.NewOrder(), cancellation);
+
+    private static LoadGenerator.Operation ChangeOrders(Orders orders) =>
+        (_, _, cancellation) =>
+        {
+            var from = orders.RandomId();
+            var to = orders.RandomId();
+            while (to == from)
+                to = orders.RandomId();
+            return orders.TransferAsync(from, to, cancellation);
+        };
+
+    private static LoadGenerator.Operation InsertLine(Orders orders) =>
+        (_, _, cancellation) => orders.InsertAsync(new OrderLine(Guid.NewGuid(), orders.RandomId(), 1), cancellation);
 
     private static byte[] NewKey() =>
         [.. Accounts.RandomColdKey(), .. BitConverter.GetBytes(Random.Shared.NextInt64())];
@@ -114,3 +124,7 @@ internal sealed record Workload(string Id, string Title, Func<IDatabase, LoadGen
         (_, _, cancellation) =>
             database.TransferAsync(Accounts.RandomHotKey(), Accounts.RandomColdKey(), locks: true, cancellation);
 }
+
+/// <summary>A workload on the accounts, or on the orders.</summary>
+internal sealed record Workload<TData>(string Id, string Title, Func<TData, LoadGenerator.Operation> OperationOn)
+    : Workload(Id, Title);

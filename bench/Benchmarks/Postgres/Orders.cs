@@ -1,0 +1,60 @@
+using System.Security.Cryptography;
+
+namespace TiKvActors.Benchmarks.Postgres;
+
+/// <summary>A document of about 600 bytes. It is public for Marten.</summary>
+public sealed record Order(long Id, string Number, long CustomerId, long Created, int Score, long Amount, string Note);
+
+/// <summary>A child of an order. It is public for Marten.</summary>
+public sealed record OrderLine(Guid Id, long OrderId, int Quantity);
+
+/// <summary>
+/// A database's orders, with a unique index of their random numbers, an index by customer and time, and an index of
+/// their random scores.
+/// </summary>
+/// <param name="count">The number of orders that <see cref="LoadAsync"/> inserts. Their ids begin with 1.</param>
+internal abstract class Orders(int count)
+{
+    public const int PageSize = 20;
+    public const int OrdersPerCustomer = 100;
+
+    private long _lastId = count;
+
+    public static string NumberOf(long id) =>
+        Convert.ToHexStringLower(SHA256.HashData(BitConverter.GetBytes(id)).AsSpan(..12));
+
+    public long RandomId() => 1 + Random.Shared.Next(count);
+
+    public long RandomCustomer() => CustomerOf(RandomId());
+
+    public Order NewOrder() => Create(Interlocked.Increment(ref _lastId));
+
+    public abstract Task LoadAsync(CancellationToken cancellation);
+
+    public abstract Task<Order?> FindAsync(string number, CancellationToken cancellation);
+
+    public abstract Task<IReadOnlyList<Order>> NewestOfAsync(long customerId, CancellationToken cancellation);
+
+    public abstract Task InsertAsync(Order order, CancellationToken cancellation);
+
+    /// <summary>Reads two orders, one after the other, and changes both amounts. Retries after a conflict.</summary>
+    public abstract Task TransferAsync(long fromId, long toId, CancellationToken cancellation);
+
+    /// <summary>Inserts a line, whose order must exist.</summary>
+    public abstract Task InsertAsync(OrderLine line, CancellationToken cancellation);
+
+    protected IEnumerable<Order> Generate() => Enumerable.Range(1, count).Select(id => Create(id));
+
+    private long CustomerOf(long id) => id % (count / OrdersPerCustomer);
+
+    private Order Create(long id) =>
+        new(
+            id,
+            NumberOf(id),
+            CustomerOf(id),
+            DateTime.UtcNow.Ticks,
+            Score: Random.Shared.Next(),
+            Amount: 1_000_000,
+            Note: Random.Shared.GetHexString(460)
+        );
+}
