@@ -1,5 +1,6 @@
 using TiKvActors.Placement.SafePoints;
 using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Placement;
@@ -25,11 +26,11 @@ internal sealed record PdConfig(int InitialStores, APIVersion? ApiVersion, uint 
     /// <summary>The initial settings. An administrator can change them at run time.</summary>
     public SchedulingConfig Scheduling { get; init; } = new();
 
-    /// <summary>The size at which stores split a region.</summary>
-    public long SplitBytes { get; init; } = 256L << 20;
+    /// <summary>The size at which stores split a region by themselves.</summary>
+    public RegionLimits SplitLimits { get; init; } = RegionLimits.Largest;
 
-    /// <summary>The number of rows at which stores split a region.</summary>
-    public long SplitRows { get; init; } = 2_560_000;
+    /// <summary>Whether PD has regions split at a smaller size if the cluster needs that.</summary>
+    public bool ChoosesSplitSize { get; init; } = true;
 
     /// <summary>
     /// The schedulers of a new cluster. If there are none, PD only moves regions to repair or merge them.

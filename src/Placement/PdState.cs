@@ -64,6 +64,7 @@ internal sealed class PdState
     private readonly ReplicaHealth _health = new();
     private readonly CopysetTable _copysets = new();
     private readonly ImportTable _imports = new();
+    private readonly SplitPolicy _splits;
     private readonly SchedulerTable _schedulers;
     private readonly MaxReplicasSetting _replicas;
     private readonly RuntimeSettings _settings;
@@ -96,12 +97,12 @@ internal sealed class PdState
     )
     {
         _config = config;
+        _splits = new SplitPolicy(config);
         _cluster = new ClusterInfo(
             config.InitialStores,
             ClusterInitialization.ModeOf(config),
             config.ClientUrl,
-            config.SplitBytes,
-            config.SplitRows
+            _splits
         );
         _incarnations = new PdIncarnations(self, config.Address);
         Timeline = new TimelineTable(_incarnations);
@@ -133,9 +134,10 @@ internal sealed class PdState
             _placement,
             boundaries,
             _health,
-            _copysets
+            _copysets,
+            _splits
         );
-        var merges = new MergeChecker(config.SplitBytes, config.SplitRows);
+        var merges = new MergeChecker(_splits.LowestLimits);
         _schedulers = new SchedulerTable(config.Schedulers);
         _controller = new OperatorController(_cluster, _ids, _stores, Regions, _operators, views, boundaries, merges);
         _patrol = new RegionPatrol(views, _controller, merges, rules);
@@ -402,9 +404,12 @@ internal sealed class PdState
 
     public bool IsGcLeftToTidb => _gc.IsLeftToTidb;
 
-    /// <summary>Leaves GC to TiDB, or else keeps the versions that its transactions read.</summary>
+    /// <summary>
+    /// Leaves GC to TiDB, or else keeps the versions that its transactions read. Keeps regions small for it.
+    /// </summary>
     public void NoteTidb(TidbGcConstraints tidb)
     {
+        _splits.HasTidb = tidb.MovesSafePoints || tidb.OldestStartTs is not null;
         _gc.IsLeftToTidb = tidb.MovesSafePoints;
         _safePoints.OldestTidbTs = tidb.MovesSafePoints ? null : tidb.OldestStartTs;
     }
@@ -496,7 +501,9 @@ internal sealed class PdState
         if (!IsServing || !_cluster.IsBootstrapped)
             return [];
         _removal.Watch(now);
-        var events = new List<IMessage>(_coordinator.Run(now, wall, _recovery.IsInProgress(now), random));
+        var events = new List<IMessage>(
+            _coordinator.Run(now, wall, _versions.Version, _recovery.IsInProgress(now), random)
+        );
         _replicas.Grow(events, now);
         _verifications.Run(events, now, wall);
         _backups.BeginDue(events, wall);

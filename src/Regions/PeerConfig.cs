@@ -40,6 +40,11 @@ internal sealed record PeerConfig
     public long LogLimitBytes { get; init; } = 8L << 20;
 
     /// <summary>
+    /// Replaces <see cref="LogLimitBytes"/> with this fraction of the region's size, if that is higher.
+    /// </summary>
+    public double LogLimitRatio { get; init; }
+
+    /// <summary>
     /// Replaces <see cref="LogLimitBytes"/>, if it is higher, for the entries that a follower needs while it responds
     /// or receives a snapshot.
     /// </summary>

@@ -9,6 +9,7 @@ internal sealed class RegionLoad(StoreCounters store)
     private long _readBytes;
     private long _readRows;
     private long _scanTicks;
+    private long _peerTicks;
     private long _writtenBytes;
     private long _writtenRows;
     private long _writeRequests;
@@ -25,7 +26,8 @@ internal sealed class RegionLoad(StoreCounters store)
             Volatile.Read(ref _readRows),
             Volatile.Read(ref _writeRequests),
             Volatile.Read(ref _readRequests),
-            TimeSpan.FromTicks(Volatile.Read(ref _scanTicks))
+            TimeSpan.FromTicks(Volatile.Read(ref _scanTicks)),
+            TimeSpan.FromTicks(Volatile.Read(ref _peerTicks))
         );
 
     public void AddRequests(int writes, int reads)
@@ -43,6 +45,9 @@ internal sealed class RegionLoad(StoreCounters store)
         store.WrittenRows.Add(rows);
         Leadership?.NoteChange();
     }
+
+    /// <summary>Adds the time that the peer's actor has spent on a message.</summary>
+    public void AddPeerTime(TimeSpan time) => _peerTicks += time.Ticks;
 
     /// <summary>Adds the response to a read. Thread-safe.</summary>
     public void AddRead(long bytes, long rows)
@@ -65,7 +70,8 @@ internal readonly record struct LoadTotals(
     long ReadRows,
     long WriteRequests,
     long ReadRequests,
-    TimeSpan ScanTime = default
+    TimeSpan ScanTime = default,
+    TimeSpan PeerTime = default
 )
 {
     public static LoadTotals operator -(LoadTotals now, LoadTotals then) =>
@@ -76,6 +82,7 @@ internal readonly record struct LoadTotals(
             now.ReadRows - then.ReadRows,
             now.WriteRequests - then.WriteRequests,
             now.ReadRequests - then.ReadRequests,
-            now.ScanTime - then.ScanTime
+            now.ScanTime - then.ScanTime,
+            now.PeerTime - then.PeerTime
         );
 }

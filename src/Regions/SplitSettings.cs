@@ -1,15 +1,22 @@
+using TiKvActors.Protocol;
+
 namespace TiKvActors.Regions;
 
-/// <summary>When a region is split without a request. reference.conf explains the settings.</summary>
+/// <summary>When a store splits a region without a request. reference.conf explains the settings.</summary>
 internal sealed record SplitSettings
 {
-    public long Bytes { get; init; } = 256L << 20;
+    public RegionLimits Limits { get; init; } = RegionLimits.Largest;
 
-    public long Rows { get; init; } = 2_560_000;
+    /// <summary>False if the operator has set the size, so that PD doesn't lower it.</summary>
+    public bool FollowsPd { get; init; } = true;
 
-    public int ReadsPerSecond { get; init; } = 50_000;
+    /// <summary>Null: no limit, as for the other rates.</summary>
+    public int? ReadsPerSecond { get; init; }
 
-    public long ReadBytesPerSecond { get; init; } = 100L << 20;
+    public long? ReadBytesPerSecond { get; init; }
 
-    public TimeSpan ScanTimePerSecond { get; init; } = TimeSpan.FromMilliseconds(750);
+    public TimeSpan? ScanTimePerSecond { get; init; }
+
+    /// <summary>The time that the leader's actor may work in each second. A region has only this one thread.</summary>
+    public TimeSpan? PeerTimePerSecond { get; init; }
 }

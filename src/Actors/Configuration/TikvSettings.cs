@@ -120,8 +120,8 @@ internal sealed partial record TikvSettings
                     StoreDisconnectTime = pd.PositiveTime("store-disconnect-time"),
                     Scheduling = ReadScheduling(pd),
                     Schedulers = ReadSchedulers(pd),
-                    SplitBytes = ReadSplit(region).Bytes,
-                    SplitRows = ReadSplit(region).Rows,
+                    SplitLimits = ReadSplit(region).Limits,
+                    ChoosesSplitSize = ReadSplit(region).FollowsPd,
                     MaxReplicas = (uint)pd.Count("max-replicas"),
                     SplitsKeyspaces = pd.Switch("split-keyspaces"),
                     Gc = config.Switch("gc.enabled")
@@ -242,15 +242,20 @@ internal sealed partial record TikvSettings
             );
     }
 
-    private static SplitSettings ReadSplit(SettingsSection region) =>
-        new()
+    private static SplitSettings ReadSplit(SettingsSection region)
+    {
+        var limits = RegionLimits.Of(region.Size("split-size", auto: RegionLimits.Largest.Bytes));
+        return new SplitSettings
         {
-            Bytes = region.Size32("split-size"),
-            Rows = region.Count("split-keys"),
-            ReadsPerSecond = region.Count("split-qps"),
-            ReadBytesPerSecond = region.Size32("split-bytes"),
-            ScanTimePerSecond = region.PositiveTime("split-scan-time"),
+            Limits = region.IsAuto("split-keys") ? limits : limits with { Rows = region.Count("split-keys") },
+            FollowsPd = region.IsAuto("split-size"),
+            ReadsPerSecond = region.IsAuto("split-qps") ? null : region.Count("split-qps"),
+            ReadBytesPerSecond = region.IsAuto("split-bytes") ? null : region.Size("split-bytes"),
+            ScanTimePerSecond = region.IsAuto("split-scan-time") ? null : region.PositiveTime("split-scan-time"),
+            // With fewer cores, the machine is busy before one actor is.
+            PeerTimePerSecond = Environment.ProcessorCount >= 4 ? TimeSpan.FromMilliseconds(900) : null,
         };
+    }
 
     private static SnapshotSettings ReadSnapshots(SettingsSection config)
     {
@@ -290,7 +295,9 @@ internal sealed partial record TikvSettings
             MaxPendingRequests = internals.Count("region.max-pending-requests"),
             MaxPendingBytes = maxPending,
             LogCompactionThresholdBytes = internals.Size32("region.log-compaction-threshold"),
-            LogLimitBytes = region.Size32("log-limit"),
+            LogLimitBytes = region.Size("log-limit", auto: 8 << 20),
+            // A longer log takes more time to replay than a snapshot takes to send.
+            LogLimitRatio = region.IsAuto("log-limit") ? 0.25 : 0,
             CatchUpLogLimitBytes = internals.Size32("region.catch-up-log-limit"),
             IdleCompactionInterval = internals.PositiveTime("region.idle-compaction-interval"),
             IdleLogEntries = (ulong)internals.Count("region.idle-log-entries"),

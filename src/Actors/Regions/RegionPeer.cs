@@ -143,6 +143,7 @@ internal sealed class RegionPeer
     protected override void OnCommand(object message)
     {
         using var turn = _shell.Peer is { IsLeader: true } leader ? _watchdog.Enter(leader) : null;
+        var began = _store.Now;
         Monitor(message);
         switch (message)
         {
@@ -190,6 +191,7 @@ internal sealed class RegionPeer
         PumpIfIdle();
         StartOrStopTicks();
         NoteLockWaits();
+        _shell.AddPeerTime(_store.Now - began);
     }
 
     /// <summary>
@@ -336,7 +338,8 @@ internal sealed class RegionPeer
 
     void IPeerWorkers.RunUpload(string what, Func<object> work) => _workers.RunUpload(_start.RegionId, new(what, work));
 
-    void IPeerWorkers.Measure(Protocol.Metapb.Region region, bool isSearch) => _workers.Measure(region, isSearch);
+    void IPeerWorkers.Measure(Protocol.Metapb.Region region, RegionLimits? splitAt) =>
+        _workers.Measure(region, splitAt);
 
     void IPeerWorkers.MakeSnapshot(SnapshotRequest request) =>
         _workers

@@ -1,6 +1,7 @@
 using Akka.Actor;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Dispatchers;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
@@ -27,7 +28,6 @@ internal sealed class StoreWorkers : IDisposable
     private static readonly int _workersOfEachKind = Math.Max(1, Environment.ProcessorCount / 4);
 
     private readonly DataEngine _engine;
-    private readonly SplitSettings _split;
     private readonly KeyKindClassifier _keys;
     private readonly StoreQueueLengths _queues;
     private readonly OpenSnapshots _snapshots;
@@ -58,7 +58,6 @@ internal sealed class StoreWorkers : IDisposable
     )
     {
         _engine = engine;
-        _split = store.Config.Split;
         _keys = keys;
         _queues = queues;
         _snapshots = snapshots;
@@ -187,7 +186,7 @@ internal sealed class StoreWorkers : IDisposable
         }
     }
 
-    public void Measure(Region region, bool isSearch)
+    public void Measure(Region region, RegionLimits? splitAt)
     {
         _measurer.Tell(new BlockingIoWorker.Run("measuring the region's data", () =>
             {
@@ -206,7 +205,7 @@ internal sealed class StoreWorkers : IDisposable
         {
             // Without the kind of keys, a split could separate the versions of a transactional key. The search is
             // repeated later.
-            if (!isSearch || !_keys.KnowsKeyKind)
+            if (splitAt is not { } limits || !_keys.KnowsKeyKind)
                 return new SplitCheckResult(
                     region.RegionEpoch.Version,
                     SavedSizeScans.FindSize(_engine, region)
@@ -215,7 +214,7 @@ internal sealed class StoreWorkers : IDisposable
                     []
                 );
             using var snapshot = _engine.NewSnapshot();
-            return SplitKeySearch.Run(snapshot, region, _split, _keys.IsTransactional);
+            return SplitKeySearch.Run(snapshot, region, limits, _keys.IsTransactional);
         }
     }
 

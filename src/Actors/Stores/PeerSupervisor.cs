@@ -118,7 +118,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
             Topology = new StoreTopology(storeId, tickInterval),
             Pressure = new StoreWritePressure(_settings.Budget.BacklogBytes),
             Space = () => _role.UsesReserve ? StoreSpace.Unlimited : disk.Space,
-            RaftLogSpace = new RaftLogSpace(() => disk.Space.AvailableBytes),
+            RaftLogSpace = new RaftLogSpace(() => disk.Space.AvailableBytes, _settings.Budget.MemoryBytes / 2),
             CachedLog = _cachedLog,
             LockMemory = new MemoryQuota(_settings.Budget.LockBytes),
         };

@@ -2,6 +2,7 @@ using Akka.Actor;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
@@ -40,6 +41,8 @@ internal sealed class StoreHeartbeats(
 
     private LoadTotals _reportedLoad;
     private bool _isStopping;
+    private TimeSpan _cpuTime = Environment.CpuUsage.TotalTime;
+    private TimeSpan _cpuReadAt = store.Now;
 
     public void Start()
     {
@@ -129,6 +132,8 @@ internal sealed class StoreHeartbeats(
             Interval = new TimeInterval { StartTimestamp = _loadReportedAt, EndTimestamp = now },
             SlowScore = (ulong)node.Health.SlowScore,
             MaxReceivingSnapCount = (uint)settings.Snapshot.MaxReceiving,
+            CpuPercent = TakeCpuPercent(),
+            FollowsSplitSize = store.Config.Split.FollowsPd,
             DamagedRegionsId = { _damaged.RegionIds },
             DamagedPeersId = { _damaged.PeerIds },
             Damage = engines.Data.Damage ?? _damaged.FirstDamage ?? "",
@@ -136,6 +141,17 @@ internal sealed class StoreHeartbeats(
         _reportedLoad = load;
         _loadReportedAt = now;
         return stats;
+    }
+
+    /// <summary>Returns the share of its cores that the process has used since the last call.</summary>
+    private uint TakeCpuPercent()
+    {
+        var cpuTime = Environment.CpuUsage.TotalTime;
+        var now = store.Now;
+        var cores = (cpuTime - _cpuTime) / Durations.Max(now - _cpuReadAt, settings.Store.TickInterval);
+        _cpuTime = cpuTime;
+        _cpuReadAt = now;
+        return (uint)(100 * cores / Environment.ProcessorCount);
     }
 
     /// <summary>Collects urgent heartbeats for one tick interval, so that they share a message.</summary>

@@ -1,8 +1,8 @@
-using Akka.Actor;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 using TiKvActors.Node.Grpc.Services;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Node.Http;
@@ -18,7 +18,7 @@ internal static class StatusEndpoints
         routes.MapGet("/status", () => actors.Node.HealthFeedback is null ? NotServing() : Results.Ok());
         routes.MapGet("/config", () =>
             ModeOf(actors) is { } mode
-                ? Results.Text(Settings(actors.System, mode) + "\n", ConfigJson.ContentType)
+                ? Results.Text(Settings(actors, mode) + "\n", ConfigJson.ContentType)
                 : NotServing()
         );
         routes.MapPost("/config", () => Results.Text(NoSetConfig, statusCode: StatusCodes.Status400BadRequest));
@@ -26,9 +26,12 @@ internal static class StatusEndpoints
     }
 
     /// <summary>Returns the settings in effect, with some of them repeated under TiKV's names.</summary>
-    private static string Settings(ActorSystem system, APIVersion mode)
+    private static string Settings(ActorBridge actors, APIVersion mode)
     {
+        var system = actors.System;
         var region = system.Settings.Config.GetConfig("tikv.region");
+        var split = actors.Node.Settings.Peer.Split;
+        var limits = split.FollowsPd ? split.Limits.AtMost(RegionLimits.Smallest) : split.Limits;
         return ConfigJson.Text(
             system,
             (
@@ -45,8 +48,8 @@ internal static class StatusEndpoints
                 {
                     // TiDB makes the regions of a new index this large. So they get the size that splits would give
                     // them.
-                    ["region-split-size"] = $"{region.GetByteSize("split-size") / 2}B",
-                    ["region-split-keys"] = region.GetLong("split-keys") / 2,
+                    ["region-split-size"] = $"{limits.Bytes / 2}B",
+                    ["region-split-keys"] = limits.Rows / 2,
                 }
             ),
             (

@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Metapb;
 
@@ -10,9 +11,8 @@ namespace TiKvActors.Placement.Checkers;
 /// Determines whether a small region can merge into a neighbour. The region serves no requests briefly then, so it must
 /// be worth it: the merged region must not be split again soon. Compare PD's pkg/schedule/checker/merge_checker.go.
 /// </summary>
-/// <param name="splitBytes">The size at which stores split a region.</param>
-/// <param name="splitRows">The number of rows at which they do.</param>
-internal sealed class MergeChecker(long splitBytes, long splitRows)
+/// <param name="split">The lowest size at which a region may be split.</param>
+internal sealed class MergeChecker(RegionLimits split)
 {
     public const string Name = "merge-region";
 
@@ -131,8 +131,8 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
             return $"the keys of region {target.Id} belong to another keyspace, are of another kind, "
                 + "or have another placement rule";
         if (
-            SizeOf(info) + SizeOf(target) > MaxPart * splitBytes
-            || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * splitRows
+            SizeOf(info) + SizeOf(target) > MaxPart * split.Bytes
+            || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * split.Rows
         )
             return $"with region {target.Id} it would soon be split again";
         if (CheckReady(target, view) is { Length: > 0 } reason)

@@ -1,3 +1,4 @@
+using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -11,13 +12,7 @@ namespace TiKvActors.Placement.Identity;
 /// </summary>
 /// <param name="initialMode">The API mode that the cluster gets when it is bootstrapped.</param>
 /// <param name="clientUrl">The URL of this node's PD client port; empty if it has none.</param>
-internal sealed class ClusterInfo(
-    int initialStores,
-    APIVersion initialMode,
-    string clientUrl,
-    long splitBytes,
-    long splitRows
-)
+internal sealed class ClusterInfo(int initialStores, APIVersion initialMode, string clientUrl, SplitPolicy splits)
 {
     /// <summary>The event that bootstrapped the cluster; null before that.</summary>
     public ClusterIdentityDecided? Identity { get; set; }
@@ -58,8 +53,8 @@ internal sealed class ClusterInfo(
         response.Bootstrapped = IsBootstrapped;
         response.KeyKind = KeyKind;
         response.LeaderUrl = clientUrl;
-        response.SplitBytes = splitBytes;
-        response.SplitRows = splitRows;
+        response.SplitBytes = splits.Limits.Bytes;
+        response.SplitRows = splits.Limits.Rows;
     }
 
     internal void GetBootstrapped(IsBootstrappedRequest request, PdCall<IsBootstrappedResponse> call)

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Rules;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol.Metapb;
@@ -30,6 +31,7 @@ internal sealed class ClusterView(
     RequiredSplitKeys boundaries,
     ReplicaHealth health,
     CopysetTable copysets,
+    SplitPolicy splits,
     LeaderConstraints rules,
     HashSet<string> wellPlaced,
     TimeSpan now,
@@ -63,6 +65,8 @@ internal sealed class ClusterView(
     public ReplicaHealth Health => health;
 
     public CopysetTable Copysets => copysets;
+
+    public SplitPolicy Splits => splits;
 
     public SchedulingConfig Config => config;
 
@@ -337,6 +341,8 @@ internal sealed class ClusterView(
             return "its peers are changing";
         if (info.Region.Peers.FirstOrDefault(p => Stores.MustEvacuate(p.StoreId, Now)) is { } left)
             return $"it has to leave store {left.StoreId}";
+        if (splits.MustSplitFirst(info, this))
+            return $"it is split first, into parts below {splits.Limits.Bytes >> 20} MiB";
         return "";
     }
 

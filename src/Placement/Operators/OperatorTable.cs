@@ -39,15 +39,17 @@ internal sealed class RegionOperator(OperatorGoal goal, TimeSpan began)
     /// <summary>
     /// Returns whether the operator has taken too long. Repairs may take any time while the region's leader reports.
     /// </summary>
-    public bool HasTimedOut(TimeSpan now) =>
-        now - SeenAt > _silenceLimit
-        || (!Goal.IsRepair && now - Began > (Goal.Stores.Count == 0 && Goal.MergeInto == 0 ? _leaderTime : _peerTime));
+    public bool HasTimedOut(TrackedRegion info, TimeSpan now)
+    {
+        var limit = Goal.Stores.Count == 0 && Goal.MergeInto == 0 ? _leaderTime : info.Scale(_peerTime);
+        return now - SeenAt > _silenceLimit || (!Goal.IsRepair && now - Began > limit);
+    }
 
     /// <summary>Whether the operator counts towards the limit of its kind.</summary>
     public bool IsCounted { get; set; } = true;
 
     /// <summary>Whether a repair takes so long that its new store may have a fault.</summary>
-    public bool IsStuck(TimeSpan now) => Goal.IsRepair && now - Began > _peerTime;
+    public bool IsStuck(TrackedRegion info, TimeSpan now) => Goal.IsRepair && now - Began > info.Scale(_peerTime);
 
     public Operator Describe(TimeSpan now) =>
         new()
@@ -156,21 +158,21 @@ internal sealed class OperatorTable
     {
         foreach (var (id, running) in _running)
         {
-            if (regions.Find(id) is null)
+            if (regions.Find(id) is not { } info)
                 End(
                     id,
                     running.Goal.MergeInto != 0 ? OperatorStatus.Success : OperatorStatus.Cancel,
                     "the region no longer exists",
                     now
                 );
-            else if (running.HasTimedOut(now))
+            else if (running.HasTimedOut(info, now))
                 End(
                     id,
                     OperatorStatus.Timeout,
                     running.Detail.Length > 0 ? running.Detail : "the region's leader has not executed the step",
                     now
                 );
-            else if (running.IsStuck(now))
+            else if (running.IsStuck(info, now))
                 Uncount(running);
         }
     }

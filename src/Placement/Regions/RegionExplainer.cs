@@ -119,7 +119,7 @@ internal sealed class RegionExplainer(
             if (blocker.Length > 0)
                 return blocker;
             if (
-                HotRegionScheduler.CheckTargetLoad(view, info, source, target, areReads: movesLeader) is
+                HotRegionScheduler.CheckTargetLoad(view, info, source, target, movesLeader: movesLeader) is
                 { Length: > 0 } busy
             )
                 return busy;

@@ -79,7 +79,7 @@ internal sealed class BalanceLeader : IScheduler
         view.Rules.Granted.Contains(source)
         || view.Rules.Granted.Contains(target)
         || !IsWorthIt(view, source, target)
-        || HotRegionScheduler.CheckTargetLoad(view, info, source, target, areReads: true).Length > 0
+        || HotRegionScheduler.CheckTargetLoad(view, info, source, target, movesLeader: true).Length > 0
             ? null
             : this.TransferGoal(
                 Name,

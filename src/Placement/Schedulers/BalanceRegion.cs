@@ -89,7 +89,7 @@ internal sealed class BalanceRegion : IScheduler
     {
         var target = targets.FirstOrDefault(id =>
             CheckCanMove(view, info, source, id).Length == 0
-            && HotRegionScheduler.CheckTargetLoad(view, info, source, id, areReads: false).Length == 0
+            && HotRegionScheduler.CheckTargetLoad(view, info, source, id, movesLeader: false).Length == 0
         );
         if (target == 0 || !IsWorthIt(view, info, source, target, ToleranceOf(view)))
             return null;
@@ -136,7 +136,7 @@ internal sealed class BalanceRegion : IScheduler
                 if (CheckCanMove(view, info, source, target) is { Length: > 0 } reason)
                     return $"Store {target} cannot take region {info.Id}: {reason}";
                 if (
-                    HotRegionScheduler.CheckTargetLoad(view, info, source, target, areReads: false) is
+                    HotRegionScheduler.CheckTargetLoad(view, info, source, target, movesLeader: false) is
                     { Length: > 0 } busy
                 )
                     return $"Store {target} cannot take region {info.Id}: {busy}";

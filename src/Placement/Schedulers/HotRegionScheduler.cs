@@ -4,10 +4,11 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Schedulers;
 
 /// <summary>
-/// Moves hot regions away from the store with the highest load. Reads cost the store that leads, so the leader moves;
-/// writes cost every store with a peer, so a peer moves. Compare PD's pkg/schedule/schedulers/hot_region.go.
+/// Moves hot regions away from the store with the highest load. A leader serves the reads and evaluates the writes, so
+/// hot-read moves leaders by both. Writes also cost every store with a peer, so hot-write moves peers. Compare PD's
+/// pkg/schedule/schedulers/hot_region.go.
 /// </summary>
-internal sealed class HotRegionScheduler(bool areReads) : IScheduler
+internal sealed class HotRegionScheduler(bool movesLeader) : IScheduler
 {
     public const string Reads = "hot-read";
     public const string Writes = "hot-write";
@@ -17,13 +18,13 @@ internal sealed class HotRegionScheduler(bool areReads) : IScheduler
 
     public ScheduleLimitKind Limit => ScheduleLimitKind.Hot;
 
-    private string Kind => areReads ? Reads : Writes;
+    private string Kind => movesLeader ? Reads : Writes;
 
     public SchedulerProposal Next(ClusterView view, Random random)
     {
         // The leaders of a store with grant-leader would come back immediately.
         var stores = view
-            .UpStores.Where(id => !areReads || !view.Rules.Granted.Contains(id))
+            .UpStores.Where(id => !movesLeader || !view.Rules.Granted.Contains(id))
             .OrderByDescending(id => LoadOf(view, id))
             .ToList();
         if (stores.Count < 2)
@@ -36,12 +37,12 @@ internal sealed class HotRegionScheduler(bool areReads) : IScheduler
         var source = stores[0];
         foreach (
             var (info, load) in view
-                .Regions.Busy.Select(r => (Info: r, Load: areReads ? r.ReadLoad : r.WriteLoad))
+                .Regions.Busy.Select(r => (Info: r, Load: movesLeader ? r.LeaderLoad : r.WriteLoad))
                 .Where(r => r.Load >= RegionTable.SmallestLoad && IsOn(r.Info, source))
                 .OrderByDescending(r => r.Load)
         )
         {
-            var isMovable = areReads ? view.IsLeaderMovable(info) : view.IsMovable(info);
+            var isMovable = movesLeader ? view.IsLeaderMovable(info) : view.IsMovable(info);
             if (!isMovable || TargetOf(view, info, source, stores) is not { } target)
                 continue;
             // After the move, the new store must not have more load than the old one had.
@@ -49,9 +50,9 @@ internal sealed class HotRegionScheduler(bool areReads) : IScheduler
             if (difference < Tolerance * LoadOf(view, source) || load > difference * (1 - Tolerance))
                 continue;
             var reason =
-                $"store {source} has {LoadOf(view, source) / 1024:0} KiB/s of {(areReads ? "reads" : "writes")}, "
+                $"store {source} has {LoadOf(view, source) / 1024:0} KiB/s of {(movesLeader ? "requests" : "writes")}, "
                 + $"and store {target} has {LoadOf(view, target) / 1024:0}";
-            var goal = areReads
+            var goal = movesLeader
                 ? this.TransferGoal(Kind, info, target, reason)
                 : this.MoveGoal(Kind, info, source, target, reason);
             return new SchedulerProposal(goal, reason);
@@ -67,22 +68,22 @@ internal sealed class HotRegionScheduler(bool areReads) : IScheduler
     /// Returns why other schedulers should leave a hot region on its store; empty if they can move it. If the new store
     /// became busier than the old one, the region would soon return.
     /// </summary>
-    /// <param name="areReads">Whether the leader would move, which serves the reads. Otherwise a peer would.</param>
+    /// <param name="movesLeader">Whether the leader would move. Otherwise a peer would.</param>
     public static string CheckTargetLoad(
         ClusterView view,
         TrackedRegion info,
         ulong source,
         ulong target,
-        bool areReads
+        bool movesLeader
     )
     {
-        var load = areReads ? info.ReadLoad : info.WriteLoad;
-        var mustLeave = (areReads ? view.LeaderScore(source) : view.RegionScore(source)) >= ClusterView.HighestScore;
+        var load = movesLeader ? info.LeaderLoad : info.WriteLoad;
+        var mustLeave = (movesLeader ? view.LeaderScore(source) : view.RegionScore(source)) >= ClusterView.HighestScore;
         return
             !mustLeave
             && load >= RegionTable.SmallestLoad
-            && LoadOf(view, target, areReads) + load > LoadOf(view, source, areReads)
-            ? $"the region has many {(areReads ? "reads" : "writes")}, "
+            && LoadOf(view, target, movesLeader) + load > LoadOf(view, source, movesLeader)
+            ? $"the region has many {(movesLeader ? "requests" : "writes")}, "
                 + $"and the store would be busier than store {source}"
             : "";
     }
@@ -92,7 +93,7 @@ internal sealed class HotRegionScheduler(bool areReads) : IScheduler
     /// close to the mean.
     /// </summary>
     public static bool ToleratesMove(ClusterView view, TrackedRegion info, ulong source, ulong target) =>
-        CheckTargetLoad(view, info, source, target, areReads: false).Length == 0
+        CheckTargetLoad(view, info, source, target, movesLeader: false).Length == 0
         || (
             view.ExpectedWrites(target) + info.WriteLoad <= (1 + Tolerance / 2) * view.MeanWrites
             && view.ExpectedWrites(source) - info.WriteLoad >= (1 - Tolerance / 2) * view.MeanWrites
@@ -102,19 +103,19 @@ internal sealed class HotRegionScheduler(bool areReads) : IScheduler
     /// Returns a store's load. By its current writes, a store that is being filled would get so many hot regions that
     /// some would have to return.
     /// </summary>
-    private static double LoadOf(ClusterView view, ulong storeId, bool areReads) =>
-        areReads ? view.Regions.On(storeId).Reads : view.ExpectedWrites(storeId);
+    private static double LoadOf(ClusterView view, ulong storeId, bool movesLeader) =>
+        movesLeader ? view.Regions.On(storeId).LeaderLoad : view.ExpectedWrites(storeId);
 
-    private double LoadOf(ClusterView view, ulong storeId) => LoadOf(view, storeId, areReads);
+    private double LoadOf(ClusterView view, ulong storeId) => LoadOf(view, storeId, movesLeader);
 
     private bool IsOn(TrackedRegion info, ulong storeId) =>
-        areReads ? info.Leader?.StoreId == storeId : info.Region.HasPeerOn(storeId);
+        movesLeader ? info.Leader?.StoreId == storeId : info.Region.HasPeerOn(storeId);
 
     private ulong? TargetOf(ClusterView view, TrackedRegion info, ulong source, List<ulong> stores) =>
         stores
             .Where(id =>
                 id != source
-                && (areReads ? view.CheckCanLead(id, info) : BalanceRegion.CheckCanMove(view, info, source, id)).Length
+                && (movesLeader ? view.CheckCanLead(id, info) : BalanceRegion.CheckCanMove(view, info, source, id)).Length
                     == 0
             )
             .Select(id => (ulong?)id)

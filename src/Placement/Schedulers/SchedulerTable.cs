@@ -115,8 +115,8 @@ internal sealed class SchedulerTable
         {
             BalanceLeader.Name => new BalanceLeader(),
             BalanceRegion.Name => new BalanceRegion(),
-            HotRegionScheduler.Reads => new HotRegionScheduler(areReads: true),
-            HotRegionScheduler.Writes => new HotRegionScheduler(areReads: false),
+            HotRegionScheduler.Reads => new HotRegionScheduler(movesLeader: true),
+            HotRegionScheduler.Writes => new HotRegionScheduler(movesLeader: false),
             EvictLeader.Name => new EvictLeader(description.StoreId),
             GrantLeader.Name => new GrantLeader(description.StoreId),
             ScatterRange.Name => new ScatterRange(description.StartKey, description.EndKey),

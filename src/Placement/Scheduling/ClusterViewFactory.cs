@@ -1,3 +1,4 @@
+using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Rules;
 using TiKvActors.Placement.Settings;
@@ -16,7 +17,8 @@ internal sealed class ClusterViewFactory(
     PlacementRules placement,
     RequiredSplitKeys boundaries,
     ReplicaHealth health,
-    CopysetTable copysets
+    CopysetTable copysets,
+    SplitPolicy splits
 )
 {
     private readonly StoreLimits _limits = new();
@@ -59,6 +61,7 @@ internal sealed class ClusterViewFactory(
             boundaries,
             health,
             copysets,
+            splits,
             LeaderConstraints,
             _wellPlaced,
             now,

@@ -41,13 +41,15 @@ internal sealed class Coordinator(
     /// Whether regions are being recovered. Only repairs and leader transfers begin then.
     /// </param>
     /// <returns>The events to persist before the new steps are sent.</returns>
-    public IReadOnlyList<IMessage> Run(TimeSpan now, long wall, bool isRecovering, Random random)
+    public IReadOnlyList<IMessage> Run(TimeSpan now, long wall, uint clusterVersion, bool isRecovering, Random random)
     {
         NoteTime(now);
         _lastRun = now;
         var events = new List<IMessage>();
         operators.Expire(regions, now);
         views.RefreshExpectedChanges();
+        var view = views.Cached(now);
+        view.Splits.Update(view, clusterVersion);
         patrol.Run(events, mergesRegions: !isRecovering, now);
         views.LeaderConstraints = schedulers.LeaderRulesAt(stores, wall);
         if (ReassignCopysets(now) is { } changed)

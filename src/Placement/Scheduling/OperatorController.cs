@@ -52,7 +52,8 @@ internal sealed class OperatorController(
         operators.Find(info.Id) is not null
         || new ReplicaChecker(view).Check(info) is not null
         || LeaderChecker.FindBetter(info, view).Count > 0
-        || boundaries.In(info.Region).Count > 0;
+        || boundaries.In(info.Region).Count > 0
+        || view.Splits.Check(info, view) is not null;
 
     /// <summary>Decides a region's next step, and writes it into the response to its leader's heartbeat.</summary>
     internal void WriteNextStep(
@@ -62,12 +63,15 @@ internal sealed class OperatorController(
         TimeSpan now
     )
     {
-        var step = Advance(info, events, now);
+        var view = views.Cached(now);
+        var step = Advance(info, view, events);
         response.TransferLeader = step.Transfer;
         response.ChangePeerV2 = step.Change;
         response.Merge = step.Merge;
         if (!HasStep(response) && boundaries.In(info.Region) is { Count: > 0 } keys)
             response.SplitRegion = new SplitRegion { Policy = CheckPolicy.Usekey, Keys = { keys } };
+        if (!HasStep(response))
+            response.EarlySplit = view.Splits.Check(info, view);
     }
 
     /// <summary>Decides the next step of a region with a known leader.</summary>
@@ -173,6 +177,7 @@ internal sealed class OperatorController(
         response.TransferLeader is not null
         || response.ChangePeerV2 is not null
         || response.SplitRegion is not null
+        || response.EarlySplit is not null
         || response.Merge is not null;
 
     private OperatorStepPlanner PlannerFor(TrackedRegion info, ClusterView view) =>
@@ -180,14 +185,14 @@ internal sealed class OperatorController(
             view.Rules.Evicted.ContainsKey(id) ? RegionRules.NoRank + 1 : view.LeaderRank(id, view.RulesOf(info.Region))
         );
 
-    private OperatorStep Advance(TrackedRegion info, List<IMessage> events, TimeSpan now)
+    private OperatorStep Advance(TrackedRegion info, ClusterView view, List<IMessage> events)
     {
+        var now = view.Now;
         var region = info.Region;
         var running = operators.Find(region.Id);
         running?.SeenAt = now;
         if (info.Leader is not { } leader || region.IsJoint())
             return OperatorStep.None;
-        var view = views.Cached(now);
         var repair = new ReplicaChecker(view).Check(info);
         if (running is not null && CancelReason(running, repair, region, view) is { } end)
         {
@@ -242,7 +247,7 @@ internal sealed class OperatorController(
         UpdateOperator(info, running, goal, step, view);
         // The repair begins before a scheduler can move the leader again.
         if (step.IsDone && running is not null && goal.Stores.Count == 0 && repair is not null)
-            return Advance(info, events, now);
+            return Advance(info, views.Cached(now), events);
         // A move of peers can wait for long, and evict-leader can't begin an operator for the region until it has
         // ended.
         var isEvicted = view.Rules.Evicted.ContainsKey(leader.StoreId) && goal.Leader != leader.StoreId;

@@ -11,6 +11,8 @@ namespace TiKvActors.Placement.Tables;
 /// </summary>
 internal sealed record TrackedRegion(Region Region, Peer? Leader, ulong Term)
 {
+    private const double MaxScale = 1000;
+
     private static readonly RegionStatistics _none = new();
 
     public Region Region { get; set; } = Region;
@@ -63,10 +65,17 @@ internal sealed record TrackedRegion(Region Region, Peer? Leader, ulong Term)
     /// </summary>
     public double WriteLoad { get; set; }
 
+    /// <summary>The load of the leader, which serves the reads and evaluates the writes.</summary>
+    public double LeaderLoad => ReadLoad + WriteLoad;
+
     public bool HasLoad => ReadLoad > 0 || WriteLoad > 0;
 
     /// <summary>Whether the load is high enough for a move of the region to make a difference.</summary>
     public bool IsBusy => ReadLoad >= RegionTable.SmallestLoad || WriteLoad >= RegionTable.SmallestLoad;
+
+    /// <summary>Scales a time limit that suits a region of the smallest split size to this one.</summary>
+    public TimeSpan Scale(TimeSpan limit) =>
+        limit * Math.Clamp((double)BalancedSize / RegionLimits.Smallest.Bytes, 1, MaxScale);
 
     public bool IsPending(Peer peer) => Pending.Any(p => p.Id == peer.Id);
 }
@@ -90,8 +99,8 @@ internal sealed class StoreRegionStats
     /// <summary>The part of <see cref="Size"/> of the regions that the store leads.</summary>
     public long LeadersSize { get; set; }
 
-    /// <summary>The sum of <see cref="TrackedRegion.ReadLoad"/> of the regions that the store leads.</summary>
-    public double Reads { get; set; }
+    /// <summary>The sum of <see cref="TrackedRegion.LeaderLoad"/> of the regions that the store leads.</summary>
+    public double LeaderLoad { get; set; }
 
     /// <summary>The sum of <see cref="TrackedRegion.WriteLoad"/> of all regions with a peer on the store.</summary>
     public double Writes { get; set; }
@@ -390,7 +399,7 @@ internal sealed class RegionTable
         {
             var store = On(leader.StoreId);
             store.LeadersSize += sign * (long)info.BalancedSize;
-            store.Reads += sign * info.ReadLoad;
+            store.LeaderLoad += sign * info.LeaderLoad;
         }
 
         if (!info.IsBusy)

@@ -26,7 +26,7 @@ internal sealed class ConsistencyChecker(
     /// <summary>The number of finished checks that administrators can query.</summary>
     private const int MaxEnded = 256;
 
-    /// <summary>How long PD waits for the hashes of replicas whose stores are alive.</summary>
+    /// <summary>How long PD waits for the hashes of replicas whose stores are alive, in a small region.</summary>
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(30);
 
     /// <summary>
@@ -170,7 +170,7 @@ internal sealed class ConsistencyChecker(
         var info = regions.Find(result.Region.Id);
         if (
             info is not null
-            && now - running.Began < _timeout
+            && now - running.Began < info.Scale(_timeout)
             && result.Region.Peers.Any(p => HashOf(result, p) is null && IsAwaited(p))
         )
             return false;

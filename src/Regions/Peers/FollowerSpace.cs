@@ -29,14 +29,11 @@ internal sealed class FollowerSpace(
     /// <summary>A follower for whose lack of space no majority has room; 0 if none.</summary>
     private ulong _blockingId;
 
-    /// <summary>The estimated size of the region's rows; null if unknown.</summary>
-    public long? RegionBytes { get; set; }
-
     /// <summary>True if <see cref="Check"/> should be called occasionally.</summary>
     public bool NeedsCheck => _short is not null;
 
     private bool AllHaveRoom =>
-        _short is null && liveness.LeastAvailableBytes / 2 > log.TotalBytes + (RegionBytes ?? 0);
+        _short is null && liveness.LeastAvailableBytes / 2 > log.TotalBytes + (replica.RegionBytes ?? 0);
 
     /// <summary>Returns an error if the request adds data for which no majority has room.</summary>
     public Error? CheckRoom(RegionRequest request)
@@ -160,7 +157,7 @@ internal sealed class FollowerSpace(
         // The log doesn't grow while writes are refused. Until a merge is settled, it can't be compacted.
         var isAwaited = _blockingId != 0 && (shortage.MayUseReserve || raft.CommittedIndex < raft.LastIndex);
         var needsLog = isNeeded || isAwaited || follower.MatchIndex < merge.UnsettledIndex;
-        var freed = (shortage.ReplicaBytes / 8 * 7) - RegionBytes;
+        var freed = (shortage.ReplicaBytes / 8 * 7) - replica.RegionBytes;
         var logBytes = needsLog ? space.EmergencyBytes : Math.Min(space.EmergencyBytes, freed ?? 0);
         shortage.MayUseReserve = logBytes > 0 && TrySendLog(follower, logBytes);
         if (shortage.MayUseReserve)
@@ -168,7 +165,7 @@ internal sealed class FollowerSpace(
 
         // The compaction that drops the old rows rewrites the new ones. That needs their space twice, unless the parts
         // without new rows make room first.
-        var snapshotBytes = isNeeded || freed > RegionBytes / 2 ? space.EmergencyBytes : space.EmergencyBytes / 2;
+        var snapshotBytes = isNeeded || freed > replica.RegionBytes / 2 ? space.EmergencyBytes : space.EmergencyBytes / 2;
         var restoresReserve = freed + (space.AvailableBytes / 2) > 0;
         shortage.MayUseReserve = (isNeeded || restoresReserve) && TrySendSnapshot(follower, snapshotBytes);
         if (shortage.MayUseReserve)
@@ -189,7 +186,7 @@ internal sealed class FollowerSpace(
 
     private bool TrySendSnapshot(FollowerStatus follower, long maxBytes)
     {
-        if ((RegionBytes ?? replica.Config.Split.Bytes) > maxBytes)
+        if ((replica.RegionBytes ?? replica.Config.Split.Limits.Bytes) > maxBytes)
             return false;
         // Raft itself requests a snapshot in place of compacted entries.
         if (follower.State != ReplicationState.Suspended)

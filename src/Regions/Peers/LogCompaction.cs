@@ -27,6 +27,18 @@ internal sealed class LogCompaction(
     /// </summary>
     public ulong CompactedIndex => Math.Max(_compactedIndex, _proposedCompactIndex);
 
+    /// <summary>The size of the log that is kept for a follower that is down.</summary>
+    private long LimitBytes
+    {
+        get
+        {
+            // A new leader must not compact the log before it knows the size.
+            var regionBytes = replica.RegionBytes ?? replica.Config.Split.Limits.Bytes;
+            var proportional = logSpace.HasRoomForLongLogs ? (long)(regionBytes * replica.Config.LogLimitRatio) : 0;
+            return Math.Max(replica.Config.LogLimitBytes, proportional);
+        }
+    }
+
     public void OnCompacted(ulong index) => _compactedIndex = Math.Max(_compactedIndex, index);
 
     public void OnSnapshotInstalled() => _compactedIndex = replica.AppliedIndex;
@@ -89,8 +101,8 @@ internal sealed class LogCompaction(
                 || follower is { SilentChecks: < 2, State: not ReplicationState.Suspended };
             var limit =
                 isCatchingUp && !logSpace.IsExhausted
-                    ? Math.Max(replica.Config.LogLimitBytes, replica.Config.CatchUpLogLimitBytes)
-                    : replica.Config.LogLimitBytes;
+                    ? Math.Max(LimitBytes, replica.Config.CatchUpLogLimitBytes)
+                    : LimitBytes;
             // The follower may be unable to install its snapshot, because that would skip a merge.
             var has = merge.MustKeepLog
                 ? follower.MatchIndex

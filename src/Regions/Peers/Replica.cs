@@ -37,6 +37,9 @@ internal sealed class Replica(PeerConfig config, RaftNode raft, PeerInitialState
     /// <summary>True while the region is the source of a prepared merge, and so serves no requests.</summary>
     public bool IsMerging { get; set; } = initial.Merge is not null;
 
+    /// <summary>The estimated size of the region's rows; null if unknown.</summary>
+    public long? RegionBytes { get; set; }
+
     public bool IsInitialized => Region.Peers.Count > 0;
 
     /// <summary>The region's leader; null if none is known.</summary>

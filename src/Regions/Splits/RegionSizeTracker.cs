@@ -1,3 +1,4 @@
+using TiKvActors.Protocol;
 using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Regions.Splits;
@@ -20,7 +21,8 @@ internal enum SizeCheckKind
 /// size, but not larger, apart from the error of the last estimate. The region is searched for split keys only if this
 /// size is above a limit. Has no clock and reads nothing.
 /// </summary>
-internal sealed class RegionSizeTracker(SplitSettings settings)
+/// <param name="ownLimits">The store's limits, which hold unless PD asks for lower ones.</param>
+internal sealed class RegionSizeTracker(RegionLimits ownLimits)
 {
     /// <summary>
     /// After a search that has found the region small enough, it has to grow by this fraction of the split size before
@@ -38,10 +40,15 @@ internal sealed class RegionSizeTracker(SplitSettings settings)
     private RangeSize _grownAtMeasurement;
     private RangeSize _grownAtSearch;
     private bool _hasSearched;
+    private RegionLimits _searchedLimits;
     private SizeCheckKind _running;
     private TimeSpan _measuredAt;
     private TimeSpan _searchAgainAt;
     private TimeSpan _retryPause = _minRetryPause;
+    private RegionLimits? _requestedLimits;
+
+    /// <summary>The size at which the region is split.</summary>
+    public RegionLimits Limits => _requestedLimits ?? ownLimits;
 
     /// <summary>The estimated size; 0 until the region was measured.</summary>
     public RangeSize Size { get; private set; }
@@ -60,6 +67,7 @@ internal sealed class RegionSizeTracker(SplitSettings settings)
         IsTooLarge(Size)
         && (
             !_hasSearched
+            || _searchedLimits != Limits
             || IsTooLarge(
                 new RangeSize(
                     SearchesPerSize * (_grown.Bytes - _grownAtSearch.Bytes),
@@ -68,8 +76,12 @@ internal sealed class RegionSizeTracker(SplitSettings settings)
             )
         );
 
-    /// <summary>The write pressure from an overdue split: from 0 at twice the split size to 1 at 1 GiB more.</summary>
-    public double SplitPressure => IsSplitDue ? Math.Clamp((Size.Bytes - (2.0 * settings.Bytes)) / (1 << 30), 0, 1) : 0;
+    /// <summary>
+    /// The write pressure from an overdue split: from 0 at twice the store's own split size to 1 at 1 GiB more. A split
+    /// that PD asks for is never urgent.
+    /// </summary>
+    public double SplitPressure =>
+        IsSplitDue ? Math.Clamp((Size.Bytes - (2.0 * ownLimits.Bytes)) / (1 << 30), 0, 1) : 0;
 
     /// <summary>Discards the size: the peer has become the leader, or the region's range may have changed.</summary>
     public void Reset()
@@ -79,7 +91,11 @@ internal sealed class RegionSizeTracker(SplitSettings settings)
         _running = SizeCheckKind.None;
         _searchAgainAt = default;
         _retryPause = _minRetryPause;
+        _requestedLimits = null;
     }
+
+    /// <summary>Uses the limits that PD has asked for, until the next <see cref="Reset"/>.</summary>
+    public void SplitAt(RegionLimits limits) => _requestedLimits = limits.AtMost(ownLimits);
 
     /// <param name="stored">The rows that were put.</param>
     public void Written(RangeSize stored)
@@ -113,6 +129,12 @@ internal sealed class RegionSizeTracker(SplitSettings settings)
             _running = SizeCheckKind.Search;
         else if (HasChanged && now - _measuredAt >= EstimateInterval)
             _running = SizeCheckKind.Estimate;
+        if (_running == SizeCheckKind.Search)
+        {
+            _hasSearched = false;
+            _searchedLimits = Limits;
+        }
+
         if (_running != SizeCheckKind.None)
         {
             HasChanged = false;
@@ -123,7 +145,7 @@ internal sealed class RegionSizeTracker(SplitSettings settings)
         return _running;
     }
 
-    private bool IsTooLarge(RangeSize size) => size.Bytes >= settings.Bytes || size.Rows >= settings.Rows;
+    private bool IsTooLarge(RangeSize size) => Limits.AreReachedBy(size.Bytes, size.Rows);
 
     public void Measured(SplitCheckResult result, TimeSpan now)
     {

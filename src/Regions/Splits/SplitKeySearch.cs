@@ -1,4 +1,6 @@
+using System.Buffers;
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
@@ -7,82 +9,95 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Splits;
 
 /// <summary>
-/// Finds the keys that divide a region into parts of about half the split size, by reading all its rows once. All
-/// versions of a transactional key stay in one part. Compare TiKV's
-/// components/raftstore/src/coprocessor/split_check/size.rs.
+/// Finds the keys that divide a region into parts below the split size, by reading all its rows once. It prefers the
+/// boundaries of the keys to equal parts, so a table stays whole until it alone is nearly too large. All versions of a
+/// transactional key stay in one part. Compare TiKV's components/raftstore/src/coprocessor/split_check/size.rs.
 /// </summary>
 internal static class SplitKeySearch
 {
-    private const int MaxParts = 16;
+    /// <summary>One search reads at most this many times the split size.</summary>
+    private const int MaxSizesRead = 8;
 
-    private const int CandidatesPerPart = 16;
+    /// <summary>A part gets at least this fraction of the split size. That is too much for it to merge again.</summary>
+    private const int SmallestPart = 8;
+
+    /// <summary>The number of intervals in the split size, of each of which the search keeps the best key.</summary>
+    private const int CandidatesPerSize = 64;
+
+    /// <param name="Weight">The weight of the rows before the key.</param>
+    private readonly record struct Candidate(SplitKey Split, long Weight);
 
     /// <param name="isTransactional">Returns whether the key of a row is transactional. Otherwise it is raw.</param>
     public static SplitCheckResult Run(
         IDataSnapshot snapshot,
         Region region,
-        SplitSettings settings,
+        RegionLimits limits,
         Func<ReadOnlySpan<byte>, bool> isTransactional
     )
     {
-        // A row counts as at least the size that rows have if both limits are reached together. So one number is enough
-        // to find equal parts.
-        var minRowBytes = Math.Max(1, settings.Bytes / settings.Rows);
-        var partWeight = Math.Max(1, settings.Bytes / 2);
-        var candidates = new List<(ByteString Key, long Weight)>();
+        // A row weighs at least as much as rows do if both limits are reached together. So one number is enough to
+        // compare parts.
+        var minRowWeight = (limits.Bytes + limits.Rows - 1) / limits.Rows;
+        var interval = Math.Max(1, limits.Bytes / CandidatesPerSize);
+        var candidates = new List<Candidate>();
+        var previous = new ArrayBufferWriter<byte>();
         var size = new RangeSize();
         var weight = 0L;
-        var nextAt = 0L;
-        ByteString? passing = null;
         using var rows = new RowsInOrder(snapshot, region);
-        while (rows.MoveNext() && weight < MaxParts * partWeight)
+        while (weight / MaxSizesRead < limits.Bytes && rows.MoveNext())
         {
-            if (weight >= nextAt)
+            var key = isTransactional(rows.Key) ? rows.KeyWithoutTimestamp : rows.Key;
+            if (!key.SequenceEqual(previous.WrittenSpan))
             {
-                var key = isTransactional(rows.Key) ? rows.KeyWithoutTimestamp : rows.Key;
-                if (passing is null)
-                {
-                    passing = ByteString.CopyFrom(key);
-                }
-                else if (!passing.Span.SequenceEqual(key))
-                {
-                    candidates.Add((ByteString.CopyFrom(key), weight));
-                    passing = null;
-                    nextAt = weight + (partWeight / CandidatesPerPart);
-                }
+                if (weight > 0)
+                    Consider(previous.WrittenSpan, key);
+                previous.ResetWrittenCount();
+                previous.Write(key);
             }
 
             var bytes = rows.Key.Length + rows.ValueBytes;
             size += new RangeSize(bytes, 1);
-            weight += Math.Max(bytes, minRowBytes);
+            weight += Math.Max(bytes, minRowWeight);
         }
 
-        var isTooLarge = size.Bytes >= settings.Bytes || size.Rows >= settings.Rows;
+        var isTooLarge = limits.AreReachedBy(size.Bytes, size.Rows);
         return new SplitCheckResult(
             region.RegionEpoch.Version,
             size,
             IsExact: true,
-            isTooLarge ? Choose(candidates, weight, partWeight) : []
+            isTooLarge ? Divide(candidates, 0, weight, limits.Bytes) : []
         );
+
+        void Consider(ReadOnlySpan<byte> lower, ReadOnlySpan<byte> upper)
+        {
+            if (candidates.Count == 0 || candidates[^1].Weight / interval != weight / interval)
+                candidates.Add(new Candidate(SplitKey.Between(lower, upper), weight));
+            else if (lower.CommonPrefixLength(upper) < candidates[^1].Split.SharedBytes)
+                candidates[^1] = new Candidate(SplitKey.Between(lower, upper), weight);
+        }
     }
 
-    private static List<ByteString> Choose(List<(ByteString Key, long Weight)> candidates, long weight, long partWeight)
+    /// <summary>Returns the keys that divide the rows between two weights into parts below a limit.</summary>
+    private static List<ByteString> Divide(List<Candidate> candidates, long start, long end, long limit)
     {
-        var parts = Math.Max(2, (int)Math.Round((double)weight / partWeight));
-        var keys = new List<ByteString>();
-        var next = 0;
-        for (var part = 1; part < parts && next < candidates.Count; part++)
-        {
-            var wanted = weight / parts * part;
-            while (
-                next + 1 < candidates.Count
-                && Math.Abs(candidates[next + 1].Weight - wanted) <= Math.Abs(candidates[next].Weight - wanted)
-            )
-                next++;
-            keys.Add(candidates[next++].Key);
-        }
+        if (end - start < limit)
+            return [];
+        var inside = candidates.FindAll(candidate => start < candidate.Weight && candidate.Weight < end);
+        if (inside.Count == 0)
+            return [];
+        var fitting = inside.FindAll(candidate => SmallerPart(candidate) >= limit / SmallestPart);
+        // None fits if a single key has nearly all the data.
+        var best = fitting.Count == 0
+            ? inside.MaxBy(SmallerPart)
+            : fitting.MinBy(candidate => (candidate.Split.SharedBytes, -SmallerPart(candidate)));
+        return
+        [
+            .. Divide(inside, start, best.Weight, limit),
+            best.Split.Key,
+            .. Divide(inside, best.Weight, end, limit),
+        ];
 
-        return keys;
+        long SmallerPart(Candidate candidate) => Math.Min(candidate.Weight - start, end - candidate.Weight);
     }
 
     /// <summary>The rows of all column families, in key order.</summary>

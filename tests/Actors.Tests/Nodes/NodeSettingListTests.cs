@@ -20,7 +20,7 @@ public sealed class NodeSettingListTests
         Assert.Equal(("2", "my.conf", false), Of("tikv.pd.store-limit"));
         Assert.Equal(("1", "command line", false), Of("tikv.internal.pd.id-window"));
         Assert.DoesNotContain("tikv.internal.pd.snapshot-interval", settings.Keys);
-        Assert.Equal(("256 MiB", "default", false), Of("tikv.region.split-size"));
+        Assert.Equal(("auto", "default", false), Of("tikv.region.split-size"));
         Assert.Equal(("here", "application", true), Of("tikv.data-directory"));
         Assert.Equal(("2", "application", true), Of("tikv.pd.initial-stores"));
 

@@ -1,4 +1,6 @@
+using System.Buffers.Binary;
 using Google.Protobuf;
+using TiKvActors.Placement.SafePoints;
 using TiKvActors.Placement.Scheduling;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
@@ -28,6 +30,8 @@ internal sealed class SimulatedCluster
         public ulong Leader { get; set; } = leader;
 
         public ulong Term { get; set; } = 6;
+
+        public TimeSpan SplitAt { get; set; }
 
         /// <summary>The last short heartbeat; null if PD has not accepted it.</summary>
         public RegionHeartbeat? Reported { get; set; }
@@ -63,15 +67,17 @@ internal sealed class SimulatedCluster
             .Select(l => l.Split(' '))
             .ToList();
         var replicas = lines.First(l => l[0] == "region").Skip(1).TakeWhile(w => ulong.TryParse(w, out _)).Count();
+        var choosesSize = lines.Exists(l => l is ["split-size", "auto"]);
         _config = new PdConfig(replicas, APIVersion.V2, 1000)
         {
             Scheduling = scheduling ?? new SchedulingConfig(),
             Schedulers = schedulers,
-            SplitBytes = 96 << 20,
-            SplitRows = 960_000,
+            SplitLimits = choosesSize ? RegionLimits.Largest : new RegionLimits(96 << 20, 960_000),
+            ChoosesSplitSize = choosesSize,
         };
         _pd = new PdState(_config, ByteString.CopyFrom(_incarnations++));
-        Persist(_pd.Start(ClusterInitialization.New(_config, Cluster)));
+        var version = lines.Find(l => l[0] == "version") is [_, var held] ? uint.Parse(held) : ClusterVersions.Newest;
+        Persist(_pd.Start(ClusterInitialization.New(_config, Cluster, version)));
         foreach (var line in lines.Where(l => l[0] == "store"))
             StartStore(ulong.Parse(line[1]), line[2..]);
         foreach (var line in lines.Where(l => l[0] == "region"))
@@ -133,7 +139,7 @@ internal sealed class SimulatedCluster
             Labels = { labels.Select(l => l.Split('=')).Select(l => new StoreLabel { Key = l[0], Value = l[1] }) },
         };
         _silent.Remove(id);
-        _stats[id] = new StoreStats { StoreId = id };
+        _stats[id] = new StoreStats { StoreId = id, FollowsSplitSize = true };
         Assert.Null(Ask<PutStoreResponse>(new PutStoreRequest { Header = Header, Store = store }).Header.Error);
     }
 
@@ -191,6 +197,19 @@ internal sealed class SimulatedCluster
     {
         _stats[storeId] = stats;
         Ask<StoreHeartbeatResponse>(new StoreHeartbeatRequest { Header = Header, Stats = stats });
+    }
+
+    public void StartTidb() => _pd.NoteTidb(new TidbGcConstraints(MovesSafePoints: true));
+
+    /// <summary>Lets each store's CPU follow the reads and writes of the regions that it leads.</summary>
+    public void UpdateCpu(double percentPerMegabyte)
+    {
+        foreach (var (id, stats) in _stats)
+        {
+            var led = _regions.Values.Where(r => r.Leader == id).Select(r => r.Statistics);
+            var megabytes = led.Sum(s => (double)(s.ReadBytes + s.WrittenBytes)) / (1 << 20);
+            stats.CpuPercent = (uint)Math.Min(100, megabytes * percentPerMegabyte);
+        }
     }
 
     public void SetReads(ulong regionId, ulong bytesPerSecond) =>
@@ -297,6 +316,9 @@ internal sealed class SimulatedCluster
                     $"{p.StoreId}:{(_unreadable.ContainsKey(p.Id) ? "unreadable" : _regions[regionId].Contents.GetValueOrDefault(p.Id))}"
                 )
         );
+
+    /// <summary>The size of each region in MiB.</summary>
+    public ulong[] Sizes => [.. _regions.Values.Select(r => r.Statistics.ApproximateSize >> 20)];
 
     public ulong[] RegionIds => [.. _regions.Keys];
 
@@ -517,6 +539,11 @@ internal sealed class SimulatedCluster
             Split(region, split.Keys);
             return;
         }
+        else if (step.EarlySplit is { } early)
+        {
+            Halve(region, early.IsHot);
+            return;
+        }
         else
         {
             return;
@@ -550,6 +577,24 @@ internal sealed class SimulatedCluster
         Report(target);
     }
 
+    /// <summary>Splits size and load in the middle. A leader needs some time for that, and longer for load.</summary>
+    private void Halve(SimulatedRegion region, bool isHot)
+    {
+        if (Now - region.SplitAt < TimeSpan.FromSeconds(isHot ? 55 : 5))
+            return;
+        const int keyBytes = 16;
+        var end = region.Config.EndKey.IsEmpty ? ByteString.CopyFromUtf8("a") : region.Config.EndKey;
+        var middle = new byte[keyBytes];
+        BinaryPrimitives.WriteUInt128BigEndian(middle, (NumberOf(region.Config.StartKey) + NumberOf(end)) / 2);
+        region.SplitAt = Now;
+        region.Statistics.ReadBytes /= 2;
+        region.Statistics.WrittenBytes /= 2;
+        Split(region, [ByteString.CopyFrom(middle)]);
+
+        static UInt128 NumberOf(ByteString key) =>
+            BinaryPrimitives.ReadUInt128BigEndian([.. key.Span, .. new byte[keyBytes]]);
+    }
+
     private void Split(SimulatedRegion region, IReadOnlyCollection<ByteString> keys)
     {
         var ids = Ask<AskBatchSplitResponse>(
@@ -578,6 +623,7 @@ internal sealed class SimulatedCluster
                     part.Id,
                     new SimulatedRegion(part, region.Leader)
                     {
+                        SplitAt = Now,
                         Statistics = region.Statistics.Clone(),
                         Contents = part.Peers.ToDictionary(
                             p => p.Id,

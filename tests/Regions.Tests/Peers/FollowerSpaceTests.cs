@@ -25,7 +25,7 @@ public sealed class FollowerSpaceTests
         _leader = _cluster.Elect();
         _full = _cluster.Replicas.First(r => !r.Peer.IsLeader);
         _other = _cluster.Replicas.Last(r => !r.Peer.IsLeader);
-        _leader.Peer.FollowerSpace.RegionBytes = 60_000;
+        _leader.Peer.Replica.RegionBytes = 60_000;
         Put("old");
         SetSpace(_full, _fullDisk);
     }
@@ -87,7 +87,7 @@ public sealed class FollowerSpaceTests
     )
     {
         PutMany(100);
-        _leader.Peer.FollowerSpace.RegionBytes = regionBytes;
+        _leader.Peer.Replica.RegionBytes = regionBytes;
         _leader.Peer.FollowerSpace.OnReplicaMeasured(_full.Peer.Self.Id, replicaBytes);
         _cluster.Tick(10);
         Assert.Equal((snapshots, 1 + (100 * snapshots)), (_leader.SnapshotsMade, FullRows));

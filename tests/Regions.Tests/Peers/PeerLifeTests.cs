@@ -589,6 +589,29 @@ public sealed class PeerLifeTests
         Assert.True(leader.Peer.Raft.TruncatedIndex > index, "the log is kept for a store that is gone");
     }
 
+    [Theory]
+    [InlineData(1_000_000L, long.MaxValue, false)]
+    [InlineData(null, long.MaxValue, false)]
+    [InlineData(40_000L, long.MaxValue, true)]
+    [InlineData(1_000_000L, 10_000, true)]
+    public void Log_for_a_follower_that_is_down_grows_with_the_region(long? bytes, long room, bool needsSnapshot)
+    {
+        var cluster = new PeerCluster(
+            3,
+            c => c with { LogCompactionThresholdBytes = 2_000, LogLimitBytes = 8_000, LogLimitRatio = 0.25 },
+            resources: r => r with { RaftLogSpace = new RaftLogSpace(() => long.MaxValue, room) }
+        );
+        var leader = cluster.Elect();
+        leader.Peer.Replica.RegionBytes = bytes;
+        var behind = cluster.Replicas.First(r => !r.Peer.IsLeader);
+        behind.HoldPulls = true;
+        cluster.CutOff(behind.StoreId);
+        Write(cluster, leader, 100);
+        cluster.Reconnect(behind.StoreId);
+        Write(cluster, leader, 10);
+        Assert.Equal(needsSnapshot, behind.HeldPulls.Count > 0);
+    }
+
     /// <summary>
     /// Returns a follower that was cut off until the leader had compacted the log, and that has started to receive a
     /// snapshot.

@@ -207,12 +207,12 @@ public sealed class PeerShellTests : IDisposable
     public void Leader_splits_its_region_at_the_keys_that_a_search_has_found()
     {
         Assert.Equal([false], _host.Measurements);
-        _host.Shell.Receive(new SplitCheckResult(1, new RangeSize(300 << 20, 100), IsExact: false, []));
+        _host.Shell.Receive(new SplitCheckResult(1, new RangeSize(5L << 30, 100), IsExact: false, []));
         Assert.Equal([false, true], _host.Measurements);
         _host.Shell.Receive(
             new SplitCheckResult(
                 1,
-                new RangeSize(300 << 20, 100),
+                new RangeSize(5L << 30, 100),
                 IsExact: true,
                 [Requests.Bytes("h"), Requests.Bytes("p")]
             )
@@ -227,7 +227,7 @@ public sealed class PeerShellTests : IDisposable
     [InlineData(false)]
     public void Region_that_is_too_large_repeats_its_split(bool findsKeys)
     {
-        var size = new RangeSize(300 << 20, 100);
+        var size = new RangeSize(5L << 30, 100);
         var refusal = new AskBatchSplitResponse
         {
             Header = new ResponseHeader { Error = new Protocol.Pdpb.Error { Message = "PD is starting" } },
@@ -249,7 +249,7 @@ public sealed class PeerShellTests : IDisposable
     [Fact]
     public void Region_gets_ticks_after_a_late_measurement_until_it_finds_that_it_cannot_be_split()
     {
-        var size = new RangeSize(300 << 20, 1);
+        var size = new RangeSize(5L << 30, 1);
         _host.TickFor(TimeSpan.FromSeconds(5));
         Assert.True(_host.IsIdle);
         _host.Shell.Receive(new SplitCheckResult(1, size, IsExact: false, []));
@@ -595,7 +595,7 @@ public sealed class PeerShellTests : IDisposable
 
         public void TellPd(Google.Protobuf.IMessage message) => ToPd.Add(message);
 
-        public void Measure(Region region, bool isSearch) => Measurements.Add(isSearch);
+        public void Measure(Region region, RegionLimits? splitAt) => Measurements.Add(splitAt is not null);
 
         public void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<EvaluateCommandTask> decisions) =>
             throw new NotSupportedException();

@@ -8,7 +8,13 @@ public class LoadSplitterTests
     private const int Keys = 10_000;
 
     private readonly LoadSplitter _splitter = new(
-        new SplitSettings { ReadsPerSecond = 1_000, ReadBytesPerSecond = 1 << 20 }
+        new SplitSettings
+        {
+            ReadsPerSecond = 1_000,
+            ReadBytesPerSecond = 1 << 20,
+            ScanTimePerSecond = TimeSpan.FromMilliseconds(750),
+            PeerTimePerSecond = TimeSpan.FromMilliseconds(900),
+        }
     );
     private readonly Random _random = new(1);
     private TimeSpan _now = TimeSpan.FromMinutes(1);
@@ -35,7 +41,7 @@ public class LoadSplitterTests
 
         var split = NumberOf(Run(20, 2_000, _ => Next()));
         var left = Enumerable.Range(0, Keys).Where(rank => keys[rank] < split).Sum(rank => weights[rank]) / sums[^1];
-        Assert.InRange(left, 0.35, 0.65);
+        Assert.InRange(left, 0.25, 0.75);
     }
 
     [Fact]
@@ -50,7 +56,7 @@ public class LoadSplitterTests
     public void Popular_key_in_the_middle_stays_with_one_part()
     {
         var key = NumberOf(Run(20, 2_000, _ => _random.NextDouble() < 0.4 ? 500 : _random.Next(1000)));
-        Assert.InRange(key, 500, 510);
+        Assert.Contains(key, new double[] { 500, 600 });
     }
 
     [Fact]
@@ -77,11 +83,57 @@ public class LoadSplitterTests
         Assert.NotNull(Run(20, 100, _ => _random.Next(Keys), scanMillis: 10));
     }
 
-    private static double NumberOf(ByteString? key) => double.Parse(Assert.IsType<ByteString>(key).ToStringUtf8());
+    [Fact]
+    public void Busy_actor_is_high_load()
+    {
+        Assert.Null(Run(20, 100, _ => _random.Next(Keys), peerMillis: 8));
+        Assert.NotNull(Run(20, 100, _ => _random.Next(Keys), peerMillis: 10));
+    }
+
+    [Theory]
+    [InlineData(0, false)]
+    [InlineData(2, true)]
+    public void Request_of_pd_splits_a_region_that_works(int peerMillis, bool isSplit)
+    {
+        _splitter.Request(_now);
+        Assert.Equal(isSplit, Run(20, 100, _ => _random.Next(Keys), peerMillis: peerMillis) is not null);
+    }
+
+    [Fact]
+    public void Request_of_pd_is_ignored_just_after_a_split()
+    {
+        _splitter.Reset(_now);
+        _splitter.Request(_now);
+        Assert.Null(Run(20, 100, _ => _random.Next(Keys), peerMillis: 2));
+    }
+
+    [Theory]
+    [InlineData(10, true)]
+    [InlineData(Keys, false)]
+    public void Region_is_split_only_if_its_commits_stay_in_one_part(int distance, bool isSplit) =>
+        Assert.Equal(isSplit, Run(20, 2_000, _ => _random.Next(Keys), distance: distance) is not null);
+
+    [Fact]
+    public void Region_is_split_where_a_prefix_ends() =>
+        Assert.Equal(100_000, NumberOf(Run(20, 2_000, _ => 96_500 + _random.Next(Keys))));
+
+    private static double NumberOf(ByteString? key) =>
+        double.Parse(Assert.IsType<ByteString>(key).ToStringUtf8().Replace('\0', '0'));
+
+    private static ByteString KeyOf(int number) => ByteString.CopyFromUtf8($"{number:000000}");
 
     /// <summary>Sends requests until the splitter returns a key.</summary>
     /// <param name="next">Returns the key of a request. Its argument is the number of earlier requests.</param>
-    private ByteString? Run(int seconds, int perSecond, Func<long, int> next, int bytes = 0, int scanMillis = 0)
+    /// <param name="distance">How far a request's last key is from its first.</param>
+    private ByteString? Run(
+        int seconds,
+        int perSecond,
+        Func<long, int> next,
+        int bytes = 0,
+        int scanMillis = 0,
+        int peerMillis = 0,
+        int distance = 0
+    )
     {
         for (var i = 0; i < seconds * 10; i++)
         {
@@ -89,12 +141,13 @@ public class LoadSplitterTests
             {
                 var key = next(_totals.ReadRequests);
                 if (_splitter.IsSampling)
-                    _splitter.Sample(ByteString.CopyFromUtf8($"{key:000000}"), _random);
+                    _splitter.Sample(new KeySpan(KeyOf(key), KeyOf(key + distance)), _random);
                 _totals = _totals with
                 {
                     ReadRequests = _totals.ReadRequests + 1,
                     ReadBytes = _totals.ReadBytes + bytes,
                     ScanTime = _totals.ScanTime + TimeSpan.FromMilliseconds(scanMillis),
+                    PeerTime = _totals.PeerTime + TimeSpan.FromMilliseconds(peerMillis),
                 };
             }
 

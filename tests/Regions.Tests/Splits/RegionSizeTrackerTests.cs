@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Regions.Splits;
 using TiKvActors.Storage.Data;
 
@@ -8,7 +9,7 @@ public class RegionSizeTrackerTests
 {
     private static readonly TimeSpan _start = TimeSpan.FromMinutes(1);
 
-    private readonly RegionSizeTracker _watch = new(new SplitSettings { Bytes = 1_000, Rows = 100 });
+    private readonly RegionSizeTracker _watch = new(new RegionLimits(Bytes: 1_000, Rows: 100));
 
     [Fact]
     public void New_leader_estimates_the_size_once()
@@ -36,6 +37,30 @@ public class RegionSizeTrackerTests
         Estimate(new(400, 4));
         _watch.Written(new(bytes, rows));
         Assert.Equal(expected, _watch.Next(_start));
+    }
+
+    [Fact]
+    public void Lower_limit_of_pd_starts_a_new_search()
+    {
+        Estimate(new(5_000, 4));
+        Assert.Equal(SizeCheckKind.Search, _watch.Next(_start));
+        Respond(new(900, 4), isExact: true);
+        Assert.Equal(SizeCheckKind.None, _watch.Next(_start));
+        _watch.SplitAt(new RegionLimits(500, 50));
+        Assert.Equal(SizeCheckKind.Search, _watch.Next(_start));
+        Respond(new(900, 4), isExact: true);
+        _watch.SplitAt(new RegionLimits(500, 50));
+        Assert.Equal(SizeCheckKind.None, _watch.Next(_start + TimeSpan.FromMinutes(1)));
+    }
+
+    [Fact]
+    public void Lower_limit_of_pd_slows_no_write()
+    {
+        var tracker = new RegionSizeTracker(RegionLimits.Largest);
+        tracker.LowerTo(new(3L << 30, 1));
+        tracker.SplitAt(RegionLimits.Smallest);
+        Assert.True(tracker.IsSplitDue);
+        Assert.Equal(0, tracker.SplitPressure);
     }
 
     [Fact]

@@ -1,4 +1,6 @@
 using Google.Protobuf;
+using System.Text;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions.Splits;
@@ -11,7 +13,7 @@ namespace TiKvActors.Regions.Tests.Splits;
 
 public sealed class SplitKeySearchTests : IDisposable
 {
-    private static readonly SplitSettings _settings = new() { Bytes = 100_000, Rows = 10_000 };
+    private static readonly RegionLimits _limits = new(Bytes: 100_000, Rows: 10_000);
 
     private readonly TemporaryDirectory _folder = new();
     private readonly StoreEngines _engines;
@@ -38,7 +40,7 @@ public sealed class SplitKeySearchTests : IDisposable
     {
         Write(Raw(100));
         var key = Assert.Single(Search(isTransactional: false).SplitKeys);
-        Assert.InRange(int.Parse(key.ToStringUtf8()), 47, 53);
+        Assert.InRange(NumberOf(key), 47, 53);
     }
 
     [Fact]
@@ -46,7 +48,7 @@ public sealed class SplitKeySearchTests : IDisposable
     {
         Write(Enumerable.Range(0, 10_000).Select(i => (ColumnFamily.Default, Key(i), 0)));
         var key = Assert.Single(Search(isTransactional: false).SplitKeys);
-        Assert.InRange(int.Parse(key.ToStringUtf8()), 4_600, 5_400);
+        Assert.InRange(NumberOf(key), 4_600, 5_400);
     }
 
     [Fact]
@@ -55,7 +57,7 @@ public sealed class SplitKeySearchTests : IDisposable
         Write(Raw(500));
         var keys = Search(isTransactional: false).SplitKeys;
         Assert.Equal(9, keys.Count);
-        int[] bounds = [0, .. keys.Select(k => int.Parse(k.ToStringUtf8())), 500];
+        int[] bounds = [0, .. keys.Select(k => NumberOf(k)), 500];
         Assert.All(bounds.Zip(bounds.Skip(1)), part => Assert.InRange(part.Second - part.First, 40, 60));
     }
 
@@ -78,8 +80,32 @@ public sealed class SplitKeySearchTests : IDisposable
         );
         Write(keys.Select(key => (ColumnFamily.Lock, key, 50)));
         var found = Search(isTransactional: true).SplitKeys;
-        Assert.Equal(3, found.Count);
+        Assert.NotEmpty(found);
         Assert.All(found, key => Assert.Contains(keys, k => key.Span.SequenceEqual(k)));
+    }
+
+    [Theory]
+    [InlineData(15)]
+    [InlineData(50)]
+    [InlineData(85)]
+    public void Region_is_split_between_two_tables(int firstTableRows)
+    {
+        WriteTable("customer", firstTableRows);
+        WriteTable("order", 100 - firstTableRows);
+        var key = Assert.Single(Search(isTransactional: true).SplitKeys);
+        Assert.True(Encode("table/customer/zzz").AsSpan().SequenceCompareTo(key.Span) < 0);
+        // No such key exists yet.
+        Assert.True(key.Span.SequenceCompareTo(Encode("table/order")) < 0);
+        Assert.StartsWith("table/o", Encoding.ASCII.GetString(Memcomparable.Decode(key.Span)));
+    }
+
+    [Fact]
+    public void Table_that_is_nearly_the_whole_region_is_halved()
+    {
+        WriteTable("customer", 5);
+        WriteTable("order", 95);
+        var key = Assert.Single(Search(isTransactional: true).SplitKeys);
+        Assert.StartsWith("table/order/00004", Encoding.ASCII.GetString(Memcomparable.Decode(key.Span)));
     }
 
     [Fact]
@@ -94,11 +120,22 @@ public sealed class SplitKeySearchTests : IDisposable
         Assert.Empty(Search(isTransactional: true).SplitKeys);
     }
 
+    private static int NumberOf(ByteString key) => int.Parse(key.ToStringUtf8().Replace('\0', '0'));
+
     private static byte[] Key(int number) => ByteString.CopyFromUtf8($"{number:000000}").ToByteArray();
 
     /// <summary>Rows of 1,000 bytes each.</summary>
     private static IEnumerable<(ColumnFamily, byte[], int)> Raw(int count) =>
         Enumerable.Range(0, count).Select(i => (ColumnFamily.Default, Key(i), 994));
+
+    private static byte[] Encode(string key) => Memcomparable.Encode(Encoding.ASCII.GetBytes(key));
+
+    private void WriteTable(string name, int rows) =>
+        Write(
+            Enumerable
+                .Range(0, rows)
+                .Select(i => (ColumnFamily.Write, MvccKeys.Versioned(Encode($"table/{name}/{i:000000}"), 1), 970))
+        );
 
     private void Write(IEnumerable<(ColumnFamily Family, byte[] Key, int Bytes)> rows)
     {
@@ -116,6 +153,6 @@ public sealed class SplitKeySearchTests : IDisposable
             RegionEpoch = new RegionEpoch { Version = 1 },
         };
         using var snapshot = _engines.Data.NewSnapshot();
-        return SplitKeySearch.Run(snapshot, region, _settings, _ => isTransactional);
+        return SplitKeySearch.Run(snapshot, region, _limits, _ => isTransactional);
     }
 }

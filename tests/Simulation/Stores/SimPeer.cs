@@ -260,7 +260,7 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
         return writes.Any(w => w.Put is { Cf: "lock" } put && writes.Any(other => other.Delete?.Key == put.Key));
     }
 
-    public void Measure(Region region, bool isSearch)
+    public void Measure(Region region, RegionLimits? splitAt)
     {
         if (_store.Cluster.Profile.SplitBytes == 0)
             return;
@@ -268,7 +268,7 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
             () =>
             {
                 using var snapshot = _store.Engine.NewSnapshot();
-                return SplitKeySearch.Run(snapshot, region, _store.Cluster.PeerConfig.Split, key =>
+                return SplitKeySearch.Run(snapshot, region, splitAt ?? _store.Cluster.PeerConfig.Split.Limits, key =>
                     key[0] is not ((byte)'k' or RawKeySpace.RawPrefix)
                 );
             },

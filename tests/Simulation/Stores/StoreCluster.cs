@@ -96,7 +96,7 @@ internal sealed class StoreCluster
             UndeterminedAfterTicks = world.Pick([3, 30]),
             MaxReadAhead = Timeout / 10,
             MaxThrottleTime = Timeout / 2,
-            Split = profile.SplitBytes == 0 ? new SplitSettings() : new SplitSettings { Bytes = profile.SplitBytes },
+            Split = profile.SplitBytes == 0 ? new SplitSettings() : new SplitSettings { Limits = RegionLimits.Of(profile.SplitBytes) },
             MergeTimeoutTicks = profile.MergeWeight > 0 ? world.Pick([3, 30, 30]) : 30,
         };
         if (profile.HasLinks)

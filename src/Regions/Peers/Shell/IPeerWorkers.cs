@@ -1,3 +1,4 @@
+using TiKvActors.Protocol;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Splits;
@@ -36,10 +37,8 @@ internal interface IPeerWorkers
     /// Measures the region's data, without making slow jobs wait. Completes with <see cref="SplitCheckResult"/>,
     /// <see cref="PeerMessage.DamageFound"/> or <see cref="JobFailed"/>.
     /// </summary>
-    /// <param name="isSearch">
-    /// Whether to read all rows and find the keys at which a large region should be split.
-    /// </param>
-    void Measure(Region region, bool isSearch);
+    /// <param name="splitAt">Null for an estimate. Otherwise all rows are read, to find split keys.</param>
+    void Measure(Region region, RegionLimits? splitAt);
 
     /// <summary>
     /// Creates a snapshot of the region for a follower. Completes with <see cref="PeerMessage.SnapshotMade"/>, and

@@ -76,7 +76,7 @@ internal sealed class PeerDriver
         _workers = workers;
         _transport = transport;
         _load = new RegionLoad(context.Counters);
-        _size = new RegionSizeTracker(context.Config.Split);
+        _size = new RegionSizeTracker(context.Config.Split.Limits);
         _reporter = new PeerReporter(context, _replica, _raft, _size, _load, transport);
         _splitIds = new SplitIdRequests(context, _replica, peer.Split, transport);
         _splitChecker = new SplitChecker(context, peer, _replica, _size, _load, _splitIds, _reporter, workers);
@@ -156,6 +156,9 @@ internal sealed class PeerDriver
         if (stored.Campaign)
             _raft.Campaign(_context.Now);
     }
+
+    /// <inheritdoc cref="RegionLoad.AddPeerTime"/>
+    public void AddPeerTime(TimeSpan time) => _load.AddPeerTime(time);
 
     public void HandOver() => _transfer.HandOver();
 
@@ -292,7 +295,7 @@ internal sealed class PeerDriver
             _raft.Term,
             isFirst: _raft.Term <= RegionTransitions.InitialLogTerm + 1
         );
-        _size.Reset();
+        _splitChecker.Reset();
         _splitChecker.MeasureIfDue();
     }
 
@@ -415,7 +418,7 @@ internal sealed class PeerDriver
                 break;
         }
 
-        _peer.FollowerSpace.RegionBytes = _size.IsKnown ? _size.Size.Bytes : null;
+        _replica.RegionBytes = _size.IsKnown ? _size.Size.Bytes : null;
         _reads.PublishProgress();
         return true;
     }
@@ -497,6 +500,8 @@ internal sealed class PeerDriver
     {
         if (response.Header?.Error is not null || response.Header?.ClusterId != _context.ClusterId)
             return;
+        if (response.EarlySplit is { } early && _replica.Region.RegionEpoch.Equals(response.RegionEpoch))
+            _splitChecker.OnRequested(early);
         var context = new Context
         {
             RegionId = _context.RegionId,
@@ -533,7 +538,7 @@ internal sealed class PeerDriver
         if (_replica.Region.RegionEpoch.Version != version)
         {
             // The region was split or merged, or the response to a measurement that is in progress will be ignored.
-            _size.Reset();
+            _splitChecker.Reset();
             _context.Ranges.UpdateVersion(_replica.Region);
         }
         _splitChecker.CountWritten(applied.Written);

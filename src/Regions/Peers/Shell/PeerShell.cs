@@ -133,6 +133,9 @@ internal sealed class PeerShell(
     /// <summary>Fails all requests that still wait. The actor makes no further call after this one.</summary>
     public void Stopped() => _driver?.Stopped();
 
+    /// <inheritdoc cref="RegionLoad.AddPeerTime"/>
+    public void AddPeerTime(TimeSpan time) => _driver?.AddPeerTime(time);
+
     /// <summary>
     /// Starts transferring leadership. Only a running peer can lead, or one that will campaign as soon as it runs;
     /// every other peer reports immediately that it is done.

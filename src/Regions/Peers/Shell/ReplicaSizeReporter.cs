@@ -9,7 +9,7 @@ internal sealed class ReplicaSizeReporter(Replica replica, LogEntryLocator log, 
     {
         _leader = leader;
         if (replica.IsInitialized)
-            workers.Measure(replica.Region, isSearch: false);
+            workers.Measure(replica.Region, splitAt: null);
         else
             OnMeasured(0);
     }

@@ -1,6 +1,8 @@
 using System.Globalization;
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Protocol.Routing;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Splits;
 using TiKvActors.Storage;
@@ -35,14 +37,29 @@ internal sealed class SplitChecker(
 
     public void OnNewApplier() => _applierTotals = default;
 
+    /// <summary>Forgets size and load: the peer has become the leader, or the region's range has changed.</summary>
+    public void Reset()
+    {
+        size.Reset();
+        _loadSplitter.Reset(context.Now);
+    }
+
+    public void OnRequested(EarlySplit request)
+    {
+        if (request.IsHot)
+            _loadSplitter.Request(context.Now);
+        if (request is { Bytes: > 0, Rows: > 0 })
+            size.SplitAt(new RegionLimits(request.Bytes, request.Rows));
+        MeasureIfDue();
+    }
+
     public void CountRequests(IReadOnlyList<RegionRequest> requests)
     {
         var reads = 0;
         foreach (var request in requests)
         {
-            if (request is not ReadRequest)
-                continue;
-            reads++;
+            if (request is ReadRequest)
+                reads++;
             // Only a leader completes a one-second load sample.
             if (_loadSplitter.IsSampling && peer.IsLeader)
                 Sample(request);
@@ -54,8 +71,14 @@ internal sealed class SplitChecker(
     private void Sample(RegionRequest request)
     {
         _random ??= new Random((int)context.PeerId);
-        if (request.PickKey(_random) is { IsEmpty: false } key)
-            _loadSplitter.Sample(key, _random);
+        // A batch of reads or raw writes only divides between two regions, but a commit would need a second phase.
+        if (request is LatchedRequest { Keys: { Count: > 1 } keys })
+            _loadSplitter.Sample(
+                new KeySpan(keys.Min(ByteStringComparer.Instance)!, keys.Max(ByteStringComparer.Instance)!),
+                _random
+            );
+        else if (request.PickKey(_random) is { IsEmpty: false } key)
+            _loadSplitter.Sample(new KeySpan(key, key), _random);
     }
 
     public void CountWritten(WrittenTotals totals)
@@ -77,7 +100,7 @@ internal sealed class SplitChecker(
             return;
         var next = size.Next(context.Now);
         if (next != SizeCheckKind.None)
-            workers.Measure(replica.Region, isSearch: next == SizeCheckKind.Search);
+            workers.Measure(replica.Region, next == SizeCheckKind.Search ? size.Limits : null);
     }
 
     public void OnMeasured(SplitCheckResult result)
@@ -121,8 +144,9 @@ internal sealed class SplitChecker(
             SplitReason.Load,
             string.Create(
                 CultureInfo.InvariantCulture,
-                $"in the last second it got {second.ReadRequests} reads, "
-                    + $"sent {second.ReadBytes / 1048576.0:0.#} MiB and scanned for "
+                $"in the last second it got {second.ReadRequests} reads and {second.WriteRequests} writes, "
+                    + $"sent {second.ReadBytes / 1048576.0:0.#} MiB, worked for "
+                    + $"{second.PeerTime.TotalMilliseconds:0} ms and scanned for "
                     + $"{second.ScanTime.TotalMilliseconds:0} ms"
             )
         );

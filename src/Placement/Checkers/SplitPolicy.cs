@@ -1,0 +1,101 @@
+using System.Numerics;
+using TiKvActors.Placement.Operators;
+using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Pdpb;
+
+namespace TiKvActors.Placement.Checkers;
+
+/// <summary>
+/// Decides which regions are split before they have reached the stores' own limits. A transaction within one region
+/// commits in one phase, so a region stays whole until its data or its load has to be spread over more stores. Not
+/// durable. Compare the phases of YugabyteDB's automatic tablet splitting.
+/// </summary>
+internal sealed class SplitPolicy(PdConfig config)
+{
+    /// <summary>With this many full regions on each store, the stores differ by at most an eighth.</summary>
+    private const int RegionsPerStore = 8;
+
+    /// <summary>A store needs room for a whole snapshot, beside the rows that it replaces.</summary>
+    private const int RegionsPerDisk = 16;
+
+    private const uint BusyCpuPercent = 75;
+    private const uint IdleCpuPercent = 40;
+
+    /// <summary>If a region has less of its store's load, moving some leaders is enough.</summary>
+    private const double MinLoadShare = 2.0 / 3;
+
+    /// <summary>A split can't be undone. Stores seem small to a new PD until their leaders have reported.</summary>
+    private static readonly TimeSpan _confirmationTime = TimeSpan.FromSeconds(30);
+
+    private TimeSpan _confirmedAt;
+
+    /// <summary>The size at which regions are split now.</summary>
+    public RegionLimits Limits { get; private set; } = config.SplitLimits;
+
+    /// <summary>The lowest <see cref="Limits"/> that the cluster can get. Merges stay below them.</summary>
+    public RegionLimits LowestLimits { get; } =
+        config.ChoosesSplitSize ? config.SplitLimits.AtMost(RegionLimits.Smallest) : config.SplitLimits;
+
+    /// <summary>TiDB divides scans, statistics and index builds by regions, so it needs small ones.</summary>
+    public bool HasTidb { get; set; }
+
+    /// <summary>Derives <see cref="Limits"/> from the stores and their data.</summary>
+    public void Update(ClusterView view, uint clusterVersion)
+    {
+        if (!config.ChoosesSplitSize)
+            return;
+        // After a downgrade, a store would stop the writes of a large region until it has split it.
+        var mayGrow = clusterVersion >= ClusterVersions.Second && !HasTidb;
+        var limits = mayGrow ? RegionLimits.Of(ChooseBytes(view)).AtMost(config.SplitLimits) : LowestLimits;
+        if (limits.Bytes < Limits.Bytes)
+            _confirmedAt = view.Now + _confirmationTime;
+        Limits = limits;
+    }
+
+    /// <returns>Null if the region stays whole.</returns>
+    public EarlySplit? Check(TrackedRegion info, ClusterView view)
+    {
+        // A new replica would get the rows of all parts.
+        if (info.Leader is null || view.Operators.Find(info.Id) is not null)
+            return null;
+        if (view.Now >= _confirmedAt && Exceeds(info, view, times: 1))
+            return new EarlySplit { Bytes = Limits.Bytes, Rows = Limits.Rows };
+        return IsBottleneck(info, info.Leader.StoreId, view) ? new EarlySplit { IsHot = true } : null;
+    }
+
+    /// <summary>Returns whether the region is so large that only its parts should move.</summary>
+    public bool MustSplitFirst(TrackedRegion info, ClusterView view) => Exceeds(info, view, times: 2);
+
+    private static long ChooseBytes(ClusterView view)
+    {
+        var stores = view.UpStores.ToList();
+        var smallestDisk = stores
+            .Select(id => view.Stores.StatsOf(id)?.Capacity ?? 0)
+            .Where(capacity => capacity > 0)
+            .DefaultIfEmpty(ulong.MaxValue)
+            .Min();
+        var bytes = smallestDisk / RegionsPerDisk;
+        if (stores.Count > view.GeneralVoterFit.Wanted)
+            bytes = Math.Min(bytes, (ulong)view.MeanStoreSize / RegionsPerStore);
+        // Powers of two change rarely, and each change makes leaders scan their regions again.
+        return Math.Max(1L << BitOperations.Log2(bytes), RegionLimits.Smallest.Bytes);
+    }
+
+    private static bool IsBottleneck(TrackedRegion info, ulong leader, ClusterView view) =>
+        info.IsBusy
+        && view.Stores.StatsOf(leader) is { CpuPercent: >= BusyCpuPercent }
+        && info.LeaderLoad >= MinLoadShare * view.Regions.On(leader).LeaderLoad
+        && info.Voters.Any(id =>
+            view.Stores.StatsOf(id) is { CpuPercent: <= IdleCpuPercent } && view.CheckCanLead(id, info).Length == 0
+        );
+
+    private bool Exceeds(TrackedRegion info, ClusterView view, ulong times) =>
+        Limits != config.SplitLimits
+        && info.IsSizeKnown
+        && Limits.AreReachedBy(
+            (long)(info.Statistics.ApproximateSize / times),
+            (long)(info.Statistics.ApproximateKeys / times)
+        )
+        && view.Stores.StatsOf(info.Leader?.StoreId ?? 0) is { FollowsSplitSize: true };
+}
