@@ -21,6 +21,11 @@ public sealed class ClassChangeTests : TableTestBase
         Paid,
     }
 
+    private enum ShortStatus
+    {
+        Paid,
+    }
+
     private enum RenamedStatus
     {
         Open,
@@ -143,6 +148,8 @@ public sealed class ClassChangeTests : TableTestBase
             await ExpectAsync<int, double>(1, ".Convert<long, double>(\"value\"");
             await ExpectAsync<DateTime, DateTimeOffset>(default, ".Convert<DateTime, DateTimeOffset>(\"value\"");
             await ExpectAsync<Status, ReorderedStatus>(default, "\"value.=Open\" is stored as 0, but is now 1");
+            await ExpectAsync<Status, ReorderedStatus>(default, "\"value.=Paid\" is stored as 1, but is now 2");
+            await ExpectAsync<Status, ShortStatus>(default, "\"value.=Open\" is stored as 0, but the class lacks it");
             await ExpectAsync<Account[], List<Renamed>>([], ".Rename(\"value.*.id\", \"accountId\")");
             await ExpectAsync<Dictionary<int, Account>, Dictionary<int, Renamed>>([], ".Rename(\"value.*.id\"");
             await ExpectAsync<Account, Strict>(new(1, 1), ".Add(\"value.currency\"");
@@ -184,6 +191,56 @@ public sealed class ClassChangeTests : TableTestBase
             Assert.Equal(Status.Paid, (await older.GetAsync(client, 2))!.Value);
             await newer.MigrateAsync(client);
             Assert.Equal(RenamedStatus.Settled, (await newer.GetAsync(client, 1))!.Value);
+        });
+
+    [Fact]
+    public void Value_of_an_enum_cannot_be_removed() =>
+        Assert.Contains(
+            "use Convert",
+            Assert.Throws<ArgumentException>(() => _accounts.Migration(1).Remove("status.=Paid")).Message
+        );
+
+    [Fact]
+    public void Conversion_gets_nulls() =>
+        Time.Run(async () =>
+        {
+            await PutAsync(new TikvTable<Box<string?>, int>("box", b => b.Id), new(1, null), new(2, "7"));
+            var newer = new TikvTable<Box<int>, int>("box", b => b.Id);
+            newer.Migration(1).Convert<string?, int>("value", text => text?.Length ?? -1);
+            Assert.Equal([new(1, -1), new(2, 1)], await newer.ScanAsync(Client).ToListAsync());
+        });
+
+    [Fact]
+    public void Misspelled_rename_is_named_in_the_error() =>
+        Time.Run(async () =>
+        {
+            await PutAsync(_accounts, new Account(7, 100));
+            var renamed = new TikvTable<Renamed, int>("account", a => a.AccountId);
+            renamed.Migration(1).Rename("Id", "AccountId");
+            Assert.Contains("Rename(Id, AccountId) names no", await RefusalOfAsync(() => renamed.GetAsync(Client, 7)));
+        });
+
+    [Fact]
+    public void Older_program_cannot_move_an_object_whose_members_it_lacks() =>
+        Time.Run(async () =>
+        {
+            var newer = new TikvTable<Box<Dictionary<string, Owned>>, int>("box", b => b.Id);
+            await PutAsync(newer, new Box<Dictionary<string, Owned>>(1, new() { ["home"] = new(1, 1, "ada") }));
+            var older = new TikvTable<Box<Dictionary<string, Account>>, int>("box", b => b.Id);
+            var moved = new Box<Dictionary<string, Account>>(1, new() { ["work"] = new(1, 1) });
+            Assert.Contains("$.value", await RefusalOfAsync(() => PutAsync(older, moved)));
+            await PutAsync(older, moved with { Value = [] });
+        });
+
+    [Fact]
+    public void Lost_table_is_not_adopted_by_a_class_that_lacks_a_member() =>
+        Time.Run(async () =>
+        {
+            var newer = new TikvTable<Owned, int>("account", a => a.Id);
+            await PutAsync(newer, new Owned(7, 1, "ada"));
+            await Client.RunAsync(t => t.DeleteAsync(new TupleKey("table:account")));
+            Assert.Contains("member \"owner\"", await RefusalOfAsync(() => _accounts.MigrateAsync(Client)));
+            await newer.MigrateAsync(Client);
         });
 
     [Fact]

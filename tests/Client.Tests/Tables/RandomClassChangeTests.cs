@@ -92,6 +92,9 @@ public sealed partial class RandomClassChangeTests
 
         private bool OneIn(int times) => _random.Next(times) == 0;
 
+        private static JsonNode? Convert(JsonNode? json, GeneratedMember source, GeneratedMember target) =>
+            json is null ? null : target.ToJson(source.ToModel(json));
+
         private T Pick<T>(IEnumerable<T> items) => _random.GetItems(items.ToArray(), 1)[0];
 
         private GeneratedMember NewMember(int depth)
@@ -189,11 +192,11 @@ public sealed partial class RandomClassChangeTests
                 case "Add":
                     return migration => migration.Add(path, _ => now.ToJson(null));
                 case "Convert":
-                    Func<JsonNode, JsonNode>? back = OneIn(3) ? null : json => old!.ToJson(now.ToModel(json))!;
+                    Func<JsonNode?, JsonNode?>? back = OneIn(3) ? null : json => Convert(json, now, old!);
                     var changesIndex = now.Identity == GeneratedProgram.Indexed && now.Offset > 0;
                     back = changesIndex && old!.Kind != now.Kind ? null : back;
                     _mayNewerWait = back is null || old!.Kind == now.Kind;
-                    return migration => migration.Convert(path, json => now.ToJson(old!.ToModel(json))!, back);
+                    return migration => migration.Convert(path, json => Convert(json, old!, now), back);
                 default:
                     return null;
             }

@@ -97,6 +97,28 @@ public sealed class TableDeletionTests : TableTestBase
         });
 
     [Fact]
+    public void Adopted_table_keeps_the_references_that_its_program_does_not_know() =>
+        Time.Run(async () =>
+        {
+            await PutAsync(_blog.Authors, new Author(1));
+            await PutAsync(_blog.Posts, new Post(1, Author: 1));
+            await Client.RunAsync(t => t.DeleteAsync(new TupleKey("table:author")));
+            var old = new OldBlog(isPartitioned: true);
+            await old.Authors.MigrateAsync(Client);
+            Assert.Contains("post.author", await RefusalOfAsync(() => DeleteAuthorAsync(old)));
+        });
+
+    [Fact]
+    public void Clearing_that_stops_halfway_says_so() =>
+        Time.Run(async () =>
+        {
+            await PutAsync(_blog.Authors, [.. Enumerable.Range(0, 600).Select(id => new Author(id))]);
+            await PutAsync(_blog.Posts, new Post(1, Author: 599));
+            var error = await Assert.ThrowsAsync<ReferenceViolationException>(() => _blog.Authors.ClearAsync(Client));
+            Assert.EndsWith("512 records before it are deleted already", error.Message);
+        });
+
+    [Fact]
     public void Reference_of_a_deleted_table_can_be_dropped() =>
         Time.Run(async () =>
         {

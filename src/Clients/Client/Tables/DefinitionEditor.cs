@@ -42,6 +42,17 @@ internal sealed class DefinitionEditor(ITransaction transaction, CancellationTok
         await CreateAsync(tables).ConfigureAwait(false);
         foreach (var index in adopted.SelectMany(table => table.Indexes))
             await AddAsync(index, IndexState.Building).ConfigureAwait(false);
+
+        // This program may not declare all children.
+        var all = StoredTable.ListAsync(StoredTable.ReaderOf(transaction), StoredTable.AllKeys, cancellation);
+        foreach (var child in await all.ToListAsync(cancellation).ConfigureAwait(false))
+        {
+            foreach (var (name, index) in child.Definition?.Indexes ?? [])
+            {
+                if (adopted.Exists(table => table.Name == index.Parent))
+                    await RelinkAsync(child.Name, name, index.Parent!).ConfigureAwait(false);
+            }
+        }
     }
 
     /// <summary>Adds an index, unless its name is taken.</summary>
@@ -50,13 +61,14 @@ internal sealed class DefinitionEditor(ITransaction transaction, CancellationTok
         var definition = await ReadUsableAsync(index.Table.Name).ConfigureAwait(false);
         if (!definition.Indexes.TryAdd(index.Name, NewIndex(index, state)))
         {
-            await RelinkAsync(index).ConfigureAwait(false);
+            if (index.Parent is not null)
+                await RelinkAsync(index.Table.Name, index.Name, index.Parent.Name).ConfigureAwait(false);
             return;
         }
 
         await ReviseAsync(index.Table.Name, definition).ConfigureAwait(false);
         if (index.Parent is not null)
-            await LinkAsync(index).ConfigureAwait(false);
+            await LinkAsync(index.Parent.Name, index.FullName).ConfigureAwait(false);
     }
 
     public IndexDefinition NewIndex(IndexSchema index, IndexState state) =>
@@ -172,31 +184,32 @@ internal sealed class DefinitionEditor(ITransaction transaction, CancellationTok
         };
         await ReviseAsync(table.Name, definition).ConfigureAwait(false);
         foreach (var reference in table.Children)
-            await RelinkAsync(reference).ConfigureAwait(false);
+            await RelinkAsync(reference.Table.Name, reference.Name, table.Name).ConfigureAwait(false);
     }
 
     /// <summary>Restores a reference that its parent has forgotten. A build must then look for orphans.</summary>
-    private async Task RelinkAsync(IndexSchema reference)
+    private async Task RelinkAsync(string table, string reference, string parent)
     {
-        var child = await ReadAsync(reference.Table.Name).ConfigureAwait(false);
-        var stored = child?.Indexes.GetValueOrDefault(reference.Name);
-        if (stored is not { Parent: not null, State: <= IndexState.Ready } || !stored.Matches(reference))
+        var child = await ReadAsync(table).ConfigureAwait(false);
+        var stored = child?.Indexes.GetValueOrDefault(reference);
+        if (stored is not { State: <= IndexState.Ready } || stored.Parent != parent)
             return;
-        if (!await LinkAsync(reference).ConfigureAwait(false) || stored.State == IndexState.Announced)
+        var wasForgotten = await LinkAsync(parent, $"{table}.{reference}").ConfigureAwait(false);
+        if (!wasForgotten || stored.State == IndexState.Announced)
             return;
-        child = await ReadUsableAsync(reference.Table.Name).ConfigureAwait(false);
-        child.Indexes[reference.Name] = NewIndex(reference, IndexState.Building);
-        await ReviseAsync(reference.Table.Name, child).ConfigureAwait(false);
+        child = await ReadUsableAsync(table).ConfigureAwait(false);
+        child.Indexes[reference] = stored with { Id = transaction.StartTimestamp, State = IndexState.Building };
+        await ReviseAsync(table, child).ConfigureAwait(false);
     }
 
     /// <returns>False if the parent knew the reference already.</returns>
-    private async Task<bool> LinkAsync(IndexSchema reference)
+    private async Task<bool> LinkAsync(string parent, string reference)
     {
-        var parent = await ReadUsableAsync(reference.Parent!.Name).ConfigureAwait(false);
-        if (parent.Children.Contains(reference.FullName))
+        var definition = await ReadUsableAsync(parent).ConfigureAwait(false);
+        if (definition.Children.Contains(reference))
             return false;
-        parent.Children.Add(reference.FullName);
-        await ReviseAsync(reference.Parent.Name, parent).ConfigureAwait(false);
+        definition.Children.Add(reference);
+        await ReviseAsync(parent, definition).ConfigureAwait(false);
         return true;
     }
 

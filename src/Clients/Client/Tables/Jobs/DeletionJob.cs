@@ -42,7 +42,16 @@ internal sealed class DeletionJob(TableJob job)
             if (pairs.Count == 0)
                 return job.Report;
             List<TupleKey> keys = [.. pairs.Select(pair => section.Parse(pair.Key)).OfType<TupleKey>()];
-            await DeleteAsync(table, keys, IsCleared).ConfigureAwait(false);
+            try
+            {
+                await DeleteAsync(table, keys, IsCleared).ConfigureAwait(false);
+            }
+            catch (ReferenceViolationException e) when (job.Report.Records > 0)
+            {
+                var message = $"{e.Message}. {job.Report.Records} records before it are deleted already";
+                throw new ReferenceViolationException(message, e.Table, e.Reference, e.Parent);
+            }
+
             job.AddToReport(new TableReport { Records = keys.Count });
             range = ContinuationToken.RestAfter(range, pairs[^1].Key);
         }

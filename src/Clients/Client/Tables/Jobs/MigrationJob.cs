@@ -1,3 +1,5 @@
+using System.Text.Json.Nodes;
+
 namespace TiKvActors.Client.Tables;
 
 /// <summary>Activates a program's migrations, or gives all records the form of the newest one.</summary>
@@ -112,11 +114,35 @@ internal sealed class MigrationJob(TableJob job, TableSchema table)
         {
             var rows = table.ReadAll(pairs, transaction.Serializer).ToList();
             indexes.ForEach(index => rows.ForEach(row => index.EntriesOf(row)));
+            if (seen.IsLost && table.ShapeFor(transaction.Serializer) is { } shape)
+                rows.ForEach(row => CheckKnowsMembers(row, shape, transaction.Serializer));
             return Task.FromResult(new TableReport { Records = rows.Count });
         });
 
         bool IsUnchanged(TableDefinition now) =>
             now.RequiredMigration == seen.RequiredMigration && now.Defect == seen.Defect;
+    }
+
+    /// <summary>The class gives a lost table its new shape, so later writes would drop what it lacks.</summary>
+    private void CheckKnowsMembers(Row row, RecordShape shape, ITikvSerializer serializer)
+    {
+        var stored = NamesIn(JsonNode.Parse(table.Codec.Upgrade(row.Value, Newest, serializer)));
+        var known = NamesIn(JsonNode.Parse(table.Serialize(row.Record, serializer)));
+        var declared = shape.Members.Keys.Select(RecordShape.JsonNameOf);
+        if (stored.Except(known).Except(declared).FirstOrDefault() is { } name)
+            throw new TableDefinitionException(
+                $"record {row.Key} of table {table.Name} has the member \"{name}\", which class "
+                    + $"{table.RecordType.Name} lacks: call MigrateAsync from a program that has it, or discard it with "
+                    + "a migration's Remove"
+            );
+
+        static IEnumerable<string> NamesIn(JsonNode? node) =>
+            node switch
+            {
+                JsonObject members => members.SelectMany(member => NamesIn(member.Value).Prepend(member.Key)),
+                JsonArray items => items.SelectMany(NamesIn),
+                _ => [],
+            };
     }
 
     private async Task ShutOutOlderProgramsAsync(TableDefinition seen)

@@ -16,6 +16,9 @@ internal sealed class Compatibility
     /// <summary>The steps of the program's migrations that are not active yet.</summary>
     private readonly List<MigrationStep> _pending = [];
 
+    /// <summary>Those of them that find nothing to change: they are misspelled, or a release was skipped.</summary>
+    private readonly List<MigrationStep> _idleSteps = [];
+
     /// <summary>Null unless the class lacks stored members.</summary>
     private readonly UnknownMembers? _unknown;
 
@@ -174,6 +177,8 @@ internal sealed class Compatibility
                 return $"{subject} would overwrite a stored member: put .Remove(\"{step.NewPath}\") before it";
             if (step.Function is not null && IsMisspelled(step.Path, shape))
                 return $"{subject} names no member: use the names that the JSON has, in its case";
+            if (step.Kind is StepKind.Rename or StepKind.Remove && !shape.Has(step.Path))
+                _idleSteps.Add(step);
             step.Apply(shape);
         }
 
@@ -199,8 +204,9 @@ internal sealed class Compatibility
         var number = Math.Max(_definition.Migration + 1, _table.Codec.Newest);
         return $"class {_table.RecordType.Name} doesn't match the records of table {_table.Name}:"
             + string.Concat(conflicts.Select(conflict => $"\n  {conflict.Reason}"))
+            + string.Concat(_idleSteps.Select(step => $"\n  the step {step} names no stored member: check its case"))
             + "\nIf it is another kind of record, give it a table of its own. Otherwise declare how the records change:"
-            + $"\n  table.Migration({number}){string.Concat(conflicts.Select(conflict => conflict.Step))}"
+            + $"\n  table.Migration({number}){string.Concat(conflicts.Select(conflict => conflict.Step).Distinct())}"
             + "\nCheck that line: Rename keeps a member's values, and Remove discards them. "
             + "Once all programs have it, call the table's MigrateAsync.";
     }

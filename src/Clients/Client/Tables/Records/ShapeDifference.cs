@@ -32,7 +32,7 @@ internal sealed class ShapeDifference
     public List<ShapeConflict> FindConflicts()
     {
         var conflicts = FindChangedKinds().Concat(FindReplacedVariants()).Concat(FindReplacedMembers());
-        return [.. conflicts.Select(AvoidRecursion).DistinctBy(conflict => conflict.Step)];
+        return [.. conflicts.Select(AvoidRecursion)];
     }
 
     private static string Quote(string path) => $"\"{path}\"";
@@ -87,6 +87,8 @@ internal sealed class ShapeDifference
                 yield return Rename(path, successor);
             else if (added.Count > 0 && _stored.KindOf(member) != RecordShape.Enum)
                 yield return Convert(path, $"{Quote(path)} is stored, but the class has {Quote(added[0])} instead");
+            else if (IsRenumbered(member))
+                yield return Convert(path, $"{Quote(path)} is stored as {_stored.KindOf(path)}, but the class lacks it");
         }
     }
 
@@ -112,6 +114,13 @@ internal sealed class ShapeDifference
                 $".Add({Quote(path)}, _ => …)"
             );
     }
+
+    private bool IsRenumbered(string member) =>
+        _own.Members.Any(value =>
+            RecordShape.IsEnumValue(value.Key)
+            && RecordShape.ParentOf(value.Key) == member
+            && (_stored.KindOf(value.Key) ?? value.Value) != value.Value
+        );
 
     private bool IsRename(string path, string newPath) =>
         RecordShape.ParentOf(path) == RecordShape.ParentOf(newPath) && _stored.KindOf(path) == _own.KindOf(newPath);

@@ -58,8 +58,8 @@ public sealed class TableMigration
     /// Changes the type of a member, or the meaning of its values. The empty path is the whole record.
     /// </summary>
     /// <typeparam name="TOld">
-    /// Reads the old JSON. A null stays null, unless this is a nullable value type. For an object or a list, use
-    /// <see cref="JsonNode"/>, or a class that will not change.
+    /// Reads the old JSON. The function also gets nulls, if this type can hold them; otherwise they stay. For an object
+    /// or a list, use <see cref="JsonNode"/>, or a class that will not change.
     /// </typeparam>
     /// <typeparam name="TNew">Writes the new JSON.</typeparam>
     /// <param name="back">
@@ -86,7 +86,7 @@ public sealed class TableMigration
     private static Func<JsonNode?, ITikvSerializer, JsonNode?> OnJson<TFrom, TTo>(Func<TFrom, TTo> convert) =>
         (node, serializer) =>
         {
-            if (node is null && Nullable.GetUnderlyingType(typeof(TFrom)) is null)
+            if (node is null && default(TFrom) is not null)
                 return null;
             var value = serializer.Deserialize<TFrom>(RecordCodec.ToUtf8(node));
             return ToNode(convert(value!), serializer);
@@ -97,6 +97,11 @@ public sealed class TableMigration
         ArgumentNullException.ThrowIfNull(step.Path, "path");
         if (step.Kind != StepKind.Convert && RecordShape.NameOf(step.Path) is "" or "*" or ['[', ..])
             throw new ArgumentException($"{step} needs a path that ends with the name of a member");
+        if (step.Kind != StepKind.Rename && RecordShape.IsEnumValue(step.Path))
+            throw new ArgumentException(
+                $"{step} cannot change a value of an enum, because its records need another one: "
+                    + $"use Convert with the path \"{RecordShape.ParentOf(step.Path)}\""
+            );
         _table.ThrowIfInUse($"a migration of table {_table.Name}");
         Steps.Add(step);
         return this;

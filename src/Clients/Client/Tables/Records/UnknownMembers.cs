@@ -33,6 +33,10 @@ internal sealed class UnknownMembers(IEnumerable<string> missingPaths, RecordSha
         // The class has read an unknown derived type as its base.
         if (_discriminators.Any(name => old.ContainsKey(name) && !known.ContainsKey(name)))
             return old.GetPath();
+        // An object that has vanished may have moved to another member, or to another key of a dictionary.
+        var hasNewObjects = next.Any(member => member.Value is JsonObject or JsonArray && known[member.Key] is null);
+        if (hasNewObjects && known.Any(member => next[member.Key] is null && HasUnknown(old[member.Key], member.Value)))
+            return old.GetPath();
         foreach (var (name, value) in old)
         {
             if (_names.Contains(name) && !known.ContainsKey(name) && !next.ContainsKey(name))
