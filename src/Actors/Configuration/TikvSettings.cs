@@ -10,6 +10,7 @@ using TiKvActors.Placement.Etcd;
 using TiKvActors.Placement.SafePoints;
 using TiKvActors.Placement.Schedulers;
 using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Raft;

@@ -115,8 +115,9 @@ internal sealed class HotRegionScheduler(bool movesLeader) : IScheduler
         stores
             .Where(id =>
                 id != source
-                && (movesLeader ? view.CheckCanLead(id, info) : BalanceRegion.CheckCanMove(view, info, source, id)).Length
-                    == 0
+                && (
+                    movesLeader ? view.CheckCanLead(id, info) : BalanceRegion.CheckCanMove(view, info, source, id)
+                ).Length == 0
             )
             .Select(id => (ulong?)id)
             .MinBy(id => LoadOf(view, id!.Value));

@@ -143,8 +143,8 @@ internal sealed class LoadSplitter(SplitSettings settings)
     private sealed class Period(KeySpan[] samples)
     {
         /// <summary>Finds no key equal, so that a binary search ends at the first key that is not lower.</summary>
-        private static readonly Comparer<ByteString> _isLower = Comparer<ByteString>.Create((key, wanted) =>
-            KeyRanges.Compare(key, wanted) < 0 ? -1 : 1
+        private static readonly Comparer<ByteString> _isLower = Comparer<ByteString>.Create(
+            (key, wanted) => KeyRanges.Compare(key, wanted) < 0 ? -1 : 1
         );
 
         private readonly ByteString[] _firsts = [.. samples.Select(s => s.First).Order(ByteStringComparer.Instance)];

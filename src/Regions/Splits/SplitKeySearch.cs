@@ -87,9 +87,10 @@ internal static class SplitKeySearch
             return [];
         var fitting = inside.FindAll(candidate => SmallerPart(candidate) >= limit / SmallestPart);
         // None fits if a single key has nearly all the data.
-        var best = fitting.Count == 0
-            ? inside.MaxBy(SmallerPart)
-            : fitting.MinBy(candidate => (candidate.Split.SharedBytes, -SmallerPart(candidate)));
+        var best =
+            fitting.Count == 0
+                ? inside.MaxBy(SmallerPart)
+                : fitting.MinBy(candidate => (candidate.Split.SharedBytes, -SmallerPart(candidate)));
         return
         [
             .. Divide(inside, start, best.Weight, limit),

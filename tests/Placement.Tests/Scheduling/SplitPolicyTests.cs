@@ -120,7 +120,9 @@ public class SplitPolicyTests
     [Fact]
     public void Regions_stay_whole_if_no_store_is_idle()
     {
-        var cluster = Start("region 1 2 3 size=900 reads=10\nregion 2 1 3 size=900 reads=6\nregion 3 1 2 size=900 reads=6");
+        var cluster = Start(
+            "region 1 2 3 size=900 reads=10\nregion 2 1 3 size=900 reads=6\nregion 3 1 2 size=900 reads=6"
+        );
         RunWithCpu(cluster, percentPerMegabyte: 10);
         Assert.Equal(3, cluster.Sizes.Length);
     }

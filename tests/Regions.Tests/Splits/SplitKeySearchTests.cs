@@ -1,5 +1,5 @@
-using Google.Protobuf;
 using System.Text;
+using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Metapb;

@@ -1,3 +1,4 @@
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Raft;
@@ -96,7 +97,10 @@ internal sealed class StoreCluster
             UndeterminedAfterTicks = world.Pick([3, 30]),
             MaxReadAhead = Timeout / 10,
             MaxThrottleTime = Timeout / 2,
-            Split = profile.SplitBytes == 0 ? new SplitSettings() : new SplitSettings { Limits = RegionLimits.Of(profile.SplitBytes) },
+            Split =
+                profile.SplitBytes == 0
+                    ? new SplitSettings()
+                    : new SplitSettings { Limits = RegionLimits.Of(profile.SplitBytes) },
             MergeTimeoutTicks = profile.MergeWeight > 0 ? world.Pick([3, 30, 30]) : 30,
         };
         if (profile.HasLinks)
