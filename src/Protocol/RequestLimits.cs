@@ -25,6 +25,9 @@ internal static class RequestLimits
     /// </summary>
     public const int MaxSecondariesBytes = 64 * 1024;
 
+    /// <summary>The number of keys whose reads a one-phase commit can validate.</summary>
+    public const int MaxValidatedReads = 256;
+
     /// <summary>A hundred years.</summary>
     public const long MaxTtlSeconds = 100L * 365 * 24 * 60 * 60;
 

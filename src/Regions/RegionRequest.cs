@@ -287,6 +287,11 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     public LockHandover? Handover { get; protected set; }
 
     /// <summary>
+    /// Further region keys, ascending, that must not change until the step ends. Requests share their latches.
+    /// </summary>
+    public virtual IReadOnlyList<ByteString> ReadKeys => [];
+
+    /// <summary>
     /// The timestamp at which the request reads; 0 if it reads at none. Commit timestamps that this leader chooses from
     /// now on are above it.
     /// </summary>
@@ -302,7 +307,7 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     /// True if the current step looks up only a few keys. The peer then decides it on its own thread, if the keys are
     /// in memory.
     /// </summary>
-    public virtual bool CanRunInline => Keys.Count is > 0 and <= InlineKeys;
+    public virtual bool CanRunInline => Keys.Count > 0 && Keys.Count + ReadKeys.Count <= InlineKeys;
 
     /// <summary>
     /// True if the current step reads many rows, for example to find its keys. Such steps run on the readers for scans,
@@ -383,7 +388,7 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
 
     public override ByteString? PickKey(Random random) => Keys.Count == 0 ? null : Keys[random.Next(Keys.Count)];
 
-    public override Error? CheckKeys(Region region) => CheckKeys(region, Keys);
+    public override Error? CheckKeys(Region region) => CheckKeys(region, Keys) ?? CheckKeys(region, ReadKeys);
 }
 
 /// <summary>What a <see cref="LatchedRequest"/> wants to do after it has decided.</summary>

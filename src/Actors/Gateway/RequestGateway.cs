@@ -3,6 +3,7 @@ using Akka.Event;
 using Google.Protobuf;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Regions;
@@ -10,6 +11,7 @@ using TiKvActors.Actors.Routing;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Actors.Workarounds;
 using TiKvActors.Cluster.Access;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -53,6 +55,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
 
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(10);
 
+    private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
     private readonly RequestFactory _factory = new(node.Clock, node.PdTime, Random.Shared, () =>
         node.Engines.Data.Pins
     );
@@ -363,6 +366,9 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
             return;
         }
 
+        // An older store could get the retry of such a commit, and would not report that it has happened.
+        if (message is PrewriteRequest { ValidatedReads: not null } early && _version.Current < ClusterVersions.Second)
+            early.ValidatedReads = null;
         var (request, refusal) = _factory.Create(message, deadline, scope);
         // Refuse a safe point above PD's: GC would remove versions that other clients still read, and this cannot be
         // undone.

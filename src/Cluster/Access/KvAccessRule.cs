@@ -52,7 +52,10 @@ internal readonly record struct KvAccessRule(AccessLevel AccessLevel, RequestKey
             RawDeleteRangeRequest m => Write(keys.Range(m.StartKey, m.EndKey)),
             // A lock that names a key of another keyspace would make its resolver act there.
             PrewriteRequest m => Write(
-                keys.Keys(m.Mutations.Select(mutation => mutation.Key)).Key(m.PrimaryLock).Keys(m.Secondaries)
+                keys.Keys(m.Mutations.Select(mutation => mutation.Key))
+                    .Key(m.PrimaryLock)
+                    .Keys(m.Secondaries)
+                    .Keys(m.ValidatedReads?.Keys ?? [])
             ),
             PessimisticLockRequest m => Write(
                 keys.Keys(m.Mutations.Select(mutation => mutation.Key)).Key(m.PrimaryLock)

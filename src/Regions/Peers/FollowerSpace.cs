@@ -165,7 +165,8 @@ internal sealed class FollowerSpace(
 
         // The compaction that drops the old rows rewrites the new ones. That needs their space twice, unless the parts
         // without new rows make room first.
-        var snapshotBytes = isNeeded || freed > replica.RegionBytes / 2 ? space.EmergencyBytes : space.EmergencyBytes / 2;
+        var snapshotBytes =
+            isNeeded || freed > replica.RegionBytes / 2 ? space.EmergencyBytes : space.EmergencyBytes / 2;
         var restoresReserve = freed + (space.AvailableBytes / 2) > 0;
         shortage.MayUseReserve = (isNeeded || restoresReserve) && TrySendSnapshot(follower, snapshotBytes);
         if (shortage.MayUseReserve)

@@ -16,9 +16,12 @@ internal sealed class Latches<T>
     private readonly Dictionary<T, Holder> _holders = new(ReferenceEqualityComparer.Instance);
     private readonly List<Holder> _rangeHolders = [];
 
+    /// <summary>The holders that share the latch of a key, or wait for that.</summary>
+    private readonly Dictionary<ByteString, HashSet<Holder>> _readers = new(SeededHashComparer.Instance);
+
     public bool HasHolders => _holders.Count > 0;
 
-    public bool IsHeld(ByteString key) => _queues.ContainsKey(key);
+    public bool IsHeld(ByteString key) => _queues.ContainsKey(key) || _readers.ContainsKey(key);
 
     /// <summary>Returns the owners that hold a key or wait for it.</summary>
     public IEnumerable<T> OwnersOf(ByteString key) =>
@@ -27,9 +30,10 @@ internal sealed class Latches<T>
     public bool IsHeld(LatchRange range) => _holders.Values.Any(holder => holder.Overlaps(range));
 
     /// <param name="keys">Ascending and without duplicates.</param>
+    /// <param name="readKeys">Like <paramref name="keys"/>, but shared with other holders that only read them.</param>
     /// <param name="isNext">
-    /// True to go before all holders that wait. This takes effect only if the owner needs a single key and no ranges
-    /// are held: overtaking in several queues could cause a deadlock.
+    /// True to go before all holders that wait. This takes effect only if the owner needs a single key, and neither
+    /// ranges nor shared latches are held: overtaking in several queues could cause a deadlock.
     /// </param>
     /// <returns>
     /// True if the owner may continue immediately; false if it waits and a later <see cref="Release"/> will return it.
@@ -38,10 +42,11 @@ internal sealed class Latches<T>
         T owner,
         IReadOnlyList<ByteString> keys,
         IReadOnlyList<LatchRange>? ranges = null,
+        IReadOnlyList<ByteString>? readKeys = null,
         bool isNext = false
     )
     {
-        var holder = new Holder(owner, keys, ranges ?? []);
+        var holder = new Holder(owner, keys, ranges ?? [], readKeys ?? []);
         foreach (var earlier in _rangeHolders)
         {
             if (earlier.Ranges.Any(holder.Overlaps) || holder.Ranges.Any(earlier.Overlaps))
@@ -59,12 +64,15 @@ internal sealed class Latches<T>
             _rangeHolders.Add(holder);
         }
 
+        if (_readers.Count > 0 || holder.ReadKeys.Count > 0)
+            OrderReaders(holder);
         _holders.Add(owner, holder);
+        var mayOvertake = isNext && holder.Keys.Count == 1 && _rangeHolders.Count == 0 && _readers.Count == 0;
         foreach (var key in holder.Keys)
         {
             if (!_queues.TryGetValue(key, out var queue))
                 _queues.Add(key, queue = []);
-            if (isNext && holder.Keys.Count == 1 && _rangeHolders.Count == 0 && queue.First is { } head)
+            if (mayOvertake && queue.First is { } head)
                 queue.AddAfter(head, holder);
             else
                 queue.AddLast(holder);
@@ -97,6 +105,14 @@ internal sealed class Latches<T>
             }
         }
 
+        foreach (var key in holder.ReadKeys)
+        {
+            var readers = _readers[key];
+            readers.Remove(holder);
+            if (readers.Count == 0)
+                _readers.Remove(key);
+        }
+
         if (holder.Ranges.Count > 0)
             _rangeHolders.Remove(holder);
         foreach (var later in holder.Followers)
@@ -116,10 +132,35 @@ internal sealed class Latches<T>
         _holders.Clear();
         _rangeHolders.Clear();
         _queues.Clear();
+        _readers.Clear();
         return owners;
     }
 
-    private sealed class Holder(T owner, IReadOnlyList<ByteString> keys, IReadOnlyList<LatchRange> ranges)
+    /// <summary>Makes a new holder wait for the readers of what it writes, and the writers of what it reads.</summary>
+    private void OrderReaders(Holder holder)
+    {
+        foreach (var key in holder.Keys)
+        {
+            foreach (var earlier in _readers.GetValueOrDefault(key) ?? [])
+                holder.WaitFor(earlier);
+        }
+
+        foreach (var key in holder.ReadKeys)
+        {
+            foreach (var earlier in _queues.GetValueOrDefault(key) ?? [])
+                holder.WaitFor(earlier);
+            if (!_readers.TryGetValue(key, out var readers))
+                _readers.Add(key, readers = []);
+            readers.Add(holder);
+        }
+    }
+
+    private sealed class Holder(
+        T owner,
+        IReadOnlyList<ByteString> keys,
+        IReadOnlyList<LatchRange> ranges,
+        IReadOnlyList<ByteString> readKeys
+    )
     {
         public T Owner { get; } = owner;
 
@@ -127,7 +168,9 @@ internal sealed class Latches<T>
 
         public IReadOnlyList<LatchRange> Ranges { get; } = ranges;
 
-        /// <summary>The holders that wait for this one because one of the two has latched a range.</summary>
+        public IReadOnlyList<ByteString> ReadKeys { get; } = readKeys;
+
+        /// <summary>The holders that wait for this one because of a range or a shared latch.</summary>
         public List<Holder> Followers { get; } = [];
 
         /// <summary>
@@ -136,7 +179,9 @@ internal sealed class Latches<T>
         public int Waiting { get; set; }
 
         public bool Overlaps(LatchRange range) =>
-            new SortedKeys(Keys).AnyIn(range.Start, range.End) || Ranges.Any(range.Overlaps);
+            new SortedKeys(Keys).AnyIn(range.Start, range.End)
+            || new SortedKeys(ReadKeys).AnyIn(range.Start, range.End)
+            || Ranges.Any(range.Overlaps);
 
         public void WaitFor(Holder earlier)
         {

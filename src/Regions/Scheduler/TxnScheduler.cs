@@ -54,6 +54,9 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
         /// <summary>The region's last import when the keys were read.</summary>
         public ulong ImportId { get; set; }
 
+        /// <summary>Whether rows were ingested that the step may not have seen. They take no latches.</summary>
+        public bool MayMissIngestion { get; set; }
+
         public LatchedDecision.Write? Proposed { get; set; }
 
         /// <summary>Keys whose locks the step deletes.</summary>
@@ -100,7 +103,7 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
         request.Timeline?.Enter(RequestStage.Latch);
         _timestamps.NoteRead(request.ReadTs);
         request.KeyChooser?.Choose(_latched.Keys.Take(IKeyChooser.MaxCompetitors).Count(ChoosesKeys), IsTaken);
-        if (_latches.Acquire(request, request.Keys, isNext: isNext))
+        if (_latches.Acquire(request, request.Keys, readKeys: request.ReadKeys, isNext: isNext))
             Read(request);
     }
 
@@ -114,6 +117,7 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
         var state = _latched[request];
         state.Term = region.Term;
         state.ImportId = region.Region.ImportId;
+        state.MayMissIngestion = _ingestionIndex != 0;
         region.Read(request);
     }
 
@@ -161,7 +165,8 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
             }
         }
 
-        switch (request.Conclude(highestReadTs))
+        var mustFallBack = state.MayMissIngestion && request.ReadKeys.Count > 0;
+        switch (request.Conclude(mustFallBack ? null : highestReadTs))
         {
             case LatchedDecision.Write { Mutations.Count: 0 }:
                 EndStep(request, null);
@@ -303,7 +308,12 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
     }
 
     /// <summary>Makes reads and the safe timestamp wait until the entry of an ingestion is applied.</summary>
-    public void NoteIngestion(ulong index) => _ingestionIndex = index;
+    public void NoteIngestion(ulong index)
+    {
+        _ingestionIndex = index;
+        foreach (var state in _latched.Values)
+            state.MayMissIngestion = true;
+    }
 
     /// <returns>False if the step has to be proposed.</returns>
     private bool KeepInMemory(LatchedDecision.Write write) =>

@@ -304,7 +304,10 @@ internal sealed class RequestFactory(
     {
         var timestamp = (message, request) switch
         {
-            (PrewriteRequest m, _) => Math.Max(m.StartVersion, Math.Max(m.ForUpdateTs, m.MinCommitTs)),
+            (PrewriteRequest m, _) => Math.Max(
+                Math.Max(m.StartVersion, m.ForUpdateTs),
+                Math.Max(m.MinCommitTs, m.ValidatedReads?.MinCommitTs ?? 0)
+            ),
             (PessimisticLockRequest m, _) => Math.Max(m.StartVersion, Math.Max(m.ForUpdateTs, m.MinCommitTs)),
             (LockAvailableRequest m, _) => Math.Max(m.StartVersion, m.ForUpdateTs),
             (CommitRequest m, _) => m.CommitVersion,

@@ -57,6 +57,7 @@ public class LatestGetTests
     [Fact]
     public async Task Get_sees_a_serializable_transaction_that_precedes_an_acknowledged_commit()
     {
+        _cluster.TwoPhasesOnly = true;
         await using var tikv = await _cluster.ConnectAsync();
         var serializable = new TransactionOptions { Isolation = TransactionIsolation.Serializable };
         await using var deposit = await tikv.Transactions.BeginAsync(serializable);

@@ -41,7 +41,7 @@ internal sealed class ClientLink(StoreCluster cluster, string name) : ITransport
             var response = await _requests.SendAsync(cluster.Store(ulong.Parse(address)), request);
             if (response is null || (!cluster.Network.IsReliable && World.Chance(0.01)))
                 return;
-            Count(response);
+            Count(request, response);
             answered.TrySetResult(response);
         });
         return answered.Task;
@@ -72,7 +72,7 @@ internal sealed class ClientLink(StoreCluster cluster, string name) : ITransport
         return answered;
     }
 
-    private void Count(IRegionResponse response)
+    private void Count(IMessage request, IRegionResponse response)
     {
         var situation = response switch
         {
@@ -81,6 +81,10 @@ internal sealed class ClientLink(StoreCluster cluster, string name) : ITransport
             CheckReadsResponse { Error.Locked: not null } => "a check met a lock",
             CheckReadsResponse { RegionError: null, Error: null } => "a check passed",
             CommitResponse { Error.CommitTsExpired: not null } => "a commit was pushed",
+            PrewriteResponse { RegionError: null, Errors: [], OnePcCommitTs: var commitTs }
+                when request is PrewriteRequest { ValidatedReads: not null } => commitTs > 0
+                ? "one phase validated reads"
+                : "one phase could not validate reads",
             _ => null,
         };
         if (situation is not null)

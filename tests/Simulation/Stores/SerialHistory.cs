@@ -21,7 +21,8 @@ internal sealed record SerialTransaction(
 
 /// <summary>
 /// Checks that transactions could have run sequentially, in the order of their timestamps. That finds more than a
-/// search for cycles: any read that is outdated at the commit, even if another order would explain it.
+/// search for cycles: any read that is outdated at the commit, even if another order would explain it. A one-phase
+/// commit may share its timestamp with a later change of what it has read, and then precedes that.
 /// </summary>
 internal static class SerialHistory
 {
@@ -38,7 +39,7 @@ internal static class SerialHistory
             {
                 var writers = history
                     .Where(t => !ReferenceEquals(t, reader) && t.Timestamp <= reader.Timestamp)
-                    .Where(t => t.Writes.ContainsKey(key))
+                    .Where(t => t.Writes.ContainsKey(key) && !Precedes(reader, t))
                     .ToList();
                 var oldest = reader.NotBefore ?? reader.Timestamp;
                 var writer = writers.Where(t => t.Timestamp <= oldest).MaxBy(t => t.Timestamp);
@@ -50,6 +51,22 @@ internal static class SerialHistory
             }
         }
 
-        return null;
+        return history.GroupBy(t => t.Timestamp).Select(FindCycle).FirstOrDefault(cycle => cycle is not null);
+    }
+
+    private static bool Precedes(SerialTransaction reader, SerialTransaction writer) =>
+        reader is { Timestamp: not null, Writes.Count: > 0 }
+        && reader.Timestamp == writer.Timestamp
+        && !ReferenceEquals(reader, writer)
+        && reader.Reads.Any(read => writer.Writes.ContainsKey(read.Key));
+
+    private static string? FindCycle(IEnumerable<SerialTransaction> tied)
+    {
+        var left = tied.ToList();
+        while (left.Find(first => !left.Exists(other => Precedes(other, first))) is { } next)
+            left.Remove(next);
+        return left.Count == 0
+            ? null
+            : $"{string.Join(", ", left.Select(t => t.Name))} share a timestamp, but no order";
     }
 }

@@ -19,6 +19,8 @@ internal sealed class SerializableClient : TransactionClient
         "serializable: a check met a lock",
         "serializable: a check passed",
         "serializable: a commit was pushed",
+        "serializable: one phase validated reads",
+        "serializable: one phase could not validate reads",
         "serializable: gets without a timestamp",
         "serializable: claimed keys",
         "serializable: optimistic commits",
@@ -111,11 +113,14 @@ internal sealed class SerializableClient : TransactionClient
     {
         var known = Cluster
             .SerialTransactions.Where(t => t.Writes.ContainsKey(key) || t.Reads.Any(read => read.Key == key))
-            .Max(t => t.NotBefore ?? t.Timestamp);
+            .Max(t => t.NotBefore ?? (IsValidatedRead(t) ? t.Timestamp - 1 : t.Timestamp));
         var value = await _client.GetStringAsync(key);
         var next = Cluster.Pd.NextTimestamp(1);
         Record($"get@{next}", next, [(key, value)], [], notBefore: known ?? 0);
         World.Coverage.Count("serializable: gets without a timestamp");
+
+        // A later write of the key may get the same timestamp.
+        bool IsValidatedRead(SerialTransaction t) => t.Writes.Count > 0 && !t.Writes.ContainsKey(key);
     }
 
     private void Record(
@@ -134,6 +139,7 @@ internal sealed class SerializableClient : TransactionClient
     {
         private readonly World _world = client.World;
         private readonly List<(string, string?)> _reads = [];
+        private readonly bool _onlyGets = client.World.Chance(0.4);
         private Dictionary<string, string?> _writes = [];
 
         public string Name { get; } = $"{client._number}@{transaction.StartTimestamp}";
@@ -198,7 +204,7 @@ internal sealed class SerializableClient : TransactionClient
         {
             var key = AnyKey;
             var choice = _world.Random.Next(10);
-            if (choice < 4)
+            if (choice < 4 || _onlyGets)
                 Note(key, await transaction.GetStringAsync(key));
             else if (choice < 9)
                 await ScanAsync();

@@ -116,9 +116,11 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
                 .ToArray();
             var isPessimistic = random.Next(2) == 0;
             var isLocked = isPessimistic || random.Next(3) == 0;
+            var isSerializable = !isLocked && random.Next(2) == 0;
+            var isolation = isSerializable ? TransactionIsolation.Serializable : TransactionIsolation.Snapshot;
             var began = HistoryWriter.Now;
             await using var transaction = await client.BeginAsync(
-                new TransactionOptions { Pessimistic = isPessimistic }
+                new TransactionOptions { Pessimistic = isPessimistic, Isolation = isolation }
             );
             var found = isLocked ? await transaction.LockAsync(accounts) : await transaction.BatchGetAsync(accounts);
 
@@ -141,6 +143,7 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
             {
                 json.WriteNumber("began", began);
                 json.WriteBoolean("locked", isLocked);
+                json.WriteBoolean("serializable", isSerializable);
                 HistoryWriter.WriteTexts(json, "keys", accounts.Select(k => k.ToArray()));
                 HistoryWriter.WriteTexts(json, "values", found);
                 HistoryWriter.WriteTexts(json, "written", written);

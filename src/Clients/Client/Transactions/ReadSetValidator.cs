@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Routing;
@@ -20,6 +21,10 @@ internal sealed class ReadSetValidator(
     /// <summary>An estimate of the keys that the stores have to look at.</summary>
     public long Keys => snapshot.Reads.KeysRead;
 
+    /// <summary>Whether a one-phase commit could validate the reads, if they are in its region.</summary>
+    public bool HasFewPointReads =>
+        ranges.Count <= RequestLimits.MaxValidatedReads && ranges.TrueForAll(range => range.IsOneKey);
+
     /// <returns>Null if the transaction prewrites every key that it has read, which protects these keys.</returns>
     public static ReadSetValidator? Of(
         TxnContext context,
@@ -35,6 +40,17 @@ internal sealed class ReadSetValidator(
         var ranges = unprotected.ToList();
         return ranges.Count == 0 ? null : new ReadSetValidator(context, snapshot, reads, ranges);
     }
+
+    public bool IsWithin(CachedRegion region) => region.Contains(ranges[0].Start) && region.Contains(ranges[^1].Start);
+
+    /// <summary>Returns the reads for a one-phase commit. See <see cref="HasFewPointReads"/>.</summary>
+    public ValidatedReads ForOnePhase(ulong minCommitTs) =>
+        new()
+        {
+            Keys = { ranges.Select(range => range.Start) },
+            Version = snapshot.Current.Timestamp,
+            MinCommitTs = minCommitTs,
+        };
 
     /// <param name="commitTs">A timestamp that PD has issued after the last prewrite.</param>
     /// <exception cref="TxnRetryableException">Something has changed, or is about to.</exception>

@@ -12,10 +12,11 @@ namespace TiKvActors.Client.Transactions;
 /// <code>
 /// one phase      all keys in one request: the store commits them when it is asked to prewrite them
 /// async commit   up to 256 keys: committed once all are prewritten, because every lock leads to all others
-/// two phases     committed once the primary's lock is committed; the only way with a check of reads in between
+/// two phases     committed once the primary's lock is committed; reads are checked in between
 /// </code>
-/// The other locks are committed in the background. Call <see cref="RunAsync"/> only once. See the Percolator paper
-/// (Peng and Dabek, 2010), section 2.2. Compare client-go's txnkv/transaction/2pc.go.
+/// One phase can also check a few point reads of its region. The other locks are committed in the background. Call
+/// <see cref="RunAsync"/> only once. See the Percolator paper (Peng and Dabek, 2010), section 2.2. Compare client-go's
+/// txnkv/transaction/2pc.go.
 /// </summary>
 internal sealed class TwoPhaseCommitter
 {
@@ -52,6 +53,9 @@ internal sealed class TwoPhaseCommitter
     private readonly Action<ByteString> _onWait;
     private readonly bool _hasFewKeys;
     private readonly bool _fitsAsyncCommit;
+
+    /// <summary>True if the prewrite itself may commit the transaction, at a timestamp that a store chooses.</summary>
+    private readonly bool _mayCommitInPrewrite;
     private readonly Lock _gate = new();
     private bool _triedOnePhase;
     private bool _needsSecondPhase;
@@ -108,6 +112,7 @@ internal sealed class TwoPhaseCommitter
 
         _hasFewKeys = keys.Count <= MaxAsyncCommitKeys && keyBytes <= MaxAsyncCommitKeyBytes;
         _fitsAsyncCommit = _hasFewKeys && check is null;
+        _mayCommitInPrewrite = _fitsAsyncCommit || FitsValidatedOnePhase();
     }
 
     /// <summary>The commit honors its lease; null if there is none.</summary>
@@ -141,7 +146,7 @@ internal sealed class TwoPhaseCommitter
         using var heartBeat = !IsPessimistic && IsLarge ? new HeartBeat(_context, _primary, _startTs) : null;
         var prewrite = _context.Start(
             new CallDescription("commit of", Count: _keys.Count),
-            _fitsAsyncCommit ? RetrySafety.IdempotentWrite : RetrySafety.Read,
+            _mayCommitInPrewrite ? RetrySafety.IdempotentWrite : RetrySafety.Read,
             cancellation,
             Timeout
         );
@@ -149,10 +154,10 @@ internal sealed class TwoPhaseCommitter
         {
             // The stores choose the commit timestamp. It must be above every commit that this transaction may have
             // seen.
-            if (_fitsAsyncCommit && _minCommitTs == 0)
+            if (_mayCommitInPrewrite && _minCommitTs == 0)
                 _minCommitTs = await _context.TimestampAsync(prewrite).ConfigureAwait(false) + 1;
             var deadline = await CheckDeadlineAsync(_minCommitTs, cancellation).ConfigureAwait(false);
-            if (_fitsAsyncCommit)
+            if (_mayCommitInPrewrite)
                 _maxCommitTs = Math.Min(_minCommitTs + _maxCommitTsLead, deadline - 1);
             // Write the primary lock first. A client that finds another lock of this transaction looks for the primary
             // lock. If there is none, the client finally rolls the transaction back.
@@ -186,13 +191,22 @@ internal sealed class TwoPhaseCommitter
     /// </summary>
     private TimeSpan Timeout => _context.Options.CallTimeout * (1 + _items.Count / 10_000 + _bytes / (8 << 20));
 
+    /// <summary>Returns whether all writes and reads seem to be in one region, which can then check the reads.</summary>
+    private bool FitsValidatedOnePhase() =>
+        _hasFewKeys
+        && !IsLarge
+        && _check is { HasFewPointReads: true }
+        && _context.Router.Cache.Find(_primary) is { } region
+        && _check.IsWithin(region)
+        && AllKeys.All(region.Contains);
+
     private async Task<IReadOnlyList<BatchKey>> PrewriteAsync(
         Call call,
         CachedRegion region,
         IReadOnlyList<BatchKey> batch
     )
     {
-        var isWhole = _fitsAsyncCommit && batch.Count == _items.Count;
+        var isWhole = _mayCommitInPrewrite && batch.Count == _items.Count && _check?.IsWithin(region) != false;
         if (_triedOnePhase && !isWhole && call.MayHaveHappened)
             throw call.Refused("the region of its keys was split in the meantime");
         _triedOnePhase |= isWhole;
@@ -254,7 +268,8 @@ internal sealed class TwoPhaseCommitter
             TxnSize = (ulong)_keys.Count,
             MinCommitTs = RefusesPushes ? 0 : LowestCommitTs,
             MaxCommitTs = _maxCommitTs,
-            TryOnePc = isWhole,
+            TryOnePc = isWhole && _check is null,
+            ValidatedReads = isWhole ? _check?.ForOnePhase(LowestCommitTs) : null,
             UseAsyncCommit = _fitsAsyncCommit && !isWhole,
             ForUpdateTs = _forUpdateTs,
         };
@@ -409,7 +424,7 @@ internal sealed class TwoPhaseCommitter
         {
             // A prewrite that was refused outright has left no locks. Rolling it back would only put load on a
             // contended key.
-            var wasRefused = _fitsAsyncCommit || (_hasFewKeys && failure is WriteConflictException);
+            var wasRefused = _mayCommitInPrewrite || (_hasFewKeys && failure is WriteConflictException);
             if (_hasPrewritten || IsPessimistic || !wasRefused)
                 RollBack();
             // An immediate retry would only meet the same lock again.

@@ -72,13 +72,16 @@ internal sealed class SplitChecker(
     {
         _random ??= new Random((int)context.PeerId);
         // A batch of reads or raw writes only divides between two regions, but a commit would need a second phase.
-        if (request is LatchedRequest { Keys: { Count: > 1 } keys })
-            _loadSplitter.Sample(
-                new KeySpan(keys.Min(ByteStringComparer.Instance)!, keys.Max(ByteStringComparer.Instance)!),
-                _random
-            );
+        if (request is LatchedRequest { Keys.Count: > 0 } latched)
+        {
+            List<ByteString> keys = [.. latched.Keys, .. latched.ReadKeys];
+            keys.Sort(ByteStringComparer.Instance);
+            _loadSplitter.Sample(new KeySpan(keys[0], keys[^1]), _random);
+        }
         else if (request.PickKey(_random) is { IsEmpty: false } key)
+        {
             _loadSplitter.Sample(new KeySpan(key, key), _random);
+        }
     }
 
     public void CountWritten(WrittenTotals totals)

@@ -10,8 +10,8 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// The first phase of a two-phase commit (Percolator paper, section 2.2): writes locks that carry the new values. Two
 /// faster protocols need no second phase. An async commit is committed as soon as all its locks are set, at the highest
 /// of their minimum commit timestamps. A one-phase commit, whose keys are all in this request, writes no locks at all.
-/// If neither is possible, the command falls back to two phases and responds with timestamps of 0. Compare TiKV's
-/// src/storage/txn/commands/prewrite.rs.
+/// If neither is possible, the command falls back to two phases and responds with timestamps of 0. A one-phase commit
+/// can also validate reads: see docs/internals/serializable.md. Compare TiKV's src/storage/txn/commands/prewrite.rs.
 /// </summary>
 internal sealed class Prewrite : TxnCommand
 {
@@ -34,9 +34,17 @@ internal sealed class Prewrite : TxnCommand
         }
 
         _keys = RequestKeys.Sorted(_mutationKeys);
+        if (request.ValidatedReads is not { } reads)
+            return;
+        ReadKeys = [.. reads.Keys.Select(RegionKeys.FromTxnKey)];
+        // No later change of these keys may commit below this transaction. The commit timestamp itself would be too
+        // high: a chain of such commits would then overtake PD.
+        ReadTs = reads.MinCommitTs - 1;
     }
 
     public override IReadOnlyList<ByteString> Keys => _keys;
+
+    public override IReadOnlyList<ByteString> ReadKeys { get; } = [];
 
     public override ulong ReadTs { get; }
 
@@ -78,8 +86,30 @@ internal sealed class Prewrite : TxnCommand
 
         if (failedAssertion is not null)
             return Refuse(failedAssertion);
-        return locked is null ? plan.Decide() : new TxnDecision.Respond(new PrewriteResponse { Errors = { locked } });
+        if (locked is not null)
+            return new TxnDecision.Respond(new PrewriteResponse { Errors = { locked } });
+        if (ReadKeys.Any(key => MayHaveChanged(key, reader, region)))
+            plan.FallBack();
+        return plan.Decide();
     }
+
+    /// <summary>
+    /// Returns whether a key that the transaction has read may differ at its commit. The client's check between two
+    /// phases then finds out, and waits for a lock if need be.
+    /// </summary>
+    private bool MayHaveChanged(ByteString key, MvccReader reader, Region region)
+    {
+        var version = _request.ValidatedReads.Version;
+        if (version < region.GcSafePoint || RangeDeletionHistory.AnyAfter(region, version, key, KeyRanges.After(key)))
+            return true;
+        if (reader.ReadLock(key.Span) is { Kind: LockKind.Put or LockKind.Delete })
+            return true;
+        return reader.RecentWriteFilter?.HasNoneSince(key.Span, version) != true
+            && reader.SeekWrite(key.Span, ulong.MaxValue)?.CommitTs > version;
+    }
+
+    private static bool TriesOnePhase(PrewriteRequest request) =>
+        request.TryOnePc || request.ValidatedReads is not null;
 
     private static TxnDecision.Respond Refuse(KeyError error) => new(new PrewriteResponse { Errors = { error } });
 
@@ -92,7 +122,8 @@ internal sealed class Prewrite : TxnCommand
     /// </summary>
     private sealed class Plan(PrewriteRequest request)
     {
-        private bool _isOnePhase = request.TryOnePc;
+        private readonly bool _triesOnePhase = TriesOnePhase(request);
+        private bool _isOnePhase = TriesOnePhase(request);
         private bool _isAsync = request.UseAsyncCommit;
         private ulong _minCommitTs = Math.Max(request.StartVersion, request.ForUpdateTs) + 1;
 
@@ -108,13 +139,15 @@ internal sealed class Prewrite : TxnCommand
             _minCommitTs = Math.Max(_minCommitTs, prewritten.MinCommitTs);
         }
 
+        public void FallBack() => _isOnePhase = false;
+
         /// <summary>Answers a request whose transaction is already committed by an earlier attempt.</summary>
         public TxnDecision.Respond Committed(ulong commitTs) =>
             new(
                 new PrewriteResponse
                 {
                     MinCommitTs = request.UseAsyncCommit ? commitTs : 0,
-                    OnePcCommitTs = request.TryOnePc ? commitTs : 0,
+                    OnePcCommitTs = _triesOnePhase ? commitTs : 0,
                 }
             );
 
@@ -133,6 +166,9 @@ internal sealed class Prewrite : TxnCommand
                 return TwoPhases();
             var commitTs = Math.Max(_minCommitTs, readTs + 1);
             if (commitTs == ulong.MaxValue || (request.MaxCommitTs != 0 && commitTs > request.MaxCommitTs))
+                return TwoPhases();
+            // A later change of a key that was read could still commit below this timestamp.
+            if (request.ValidatedReads is not null && commitTs > readTs + 1)
                 return TwoPhases();
             return Respond(_isOnePhase ? OnePhase(commitTs) : AsyncCommit(commitTs), commitTs);
         }

@@ -64,8 +64,28 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
         // A resolver must be able to ask for each secondary, or the lock would stop GC permanently.
         return CheckEach(request.Secondaries)
             ?? CheckSecondariesSize(request)
+            ?? CheckValidatedReads(request)
             ?? CheckMutations(request)
             ?? CheckSize(request.Mutations, request.PrimaryLock);
+    }
+
+    private string? CheckValidatedReads(PrewriteRequest request)
+    {
+        if (request.ValidatedReads is not { } reads)
+            return null;
+        if (request.TryOnePc || request.UseAsyncCommit)
+            return "validated_reads cannot be combined with try_one_pc or use_async_commit";
+        if (reads.MinCommitTs <= Math.Max(reads.Version, request.StartVersion))
+            return $"min_commit_ts {reads.MinCommitTs} of the validated reads is not after their snapshot";
+        if (reads.Keys.Count > RequestLimits.MaxValidatedReads)
+            return $"{reads.Keys.Count} validated reads, the limit is {RequestLimits.MaxValidatedReads}";
+        for (var i = 1; i < reads.Keys.Count; i++)
+        {
+            if (KeyRanges.Compare(reads.Keys[i - 1], reads.Keys[i]) >= 0)
+                return "the keys of the validated reads are not ascending";
+        }
+
+        return CheckEach(reads.Keys);
     }
 
     /// <summary>Every request that meets the primary lock of an async commit reads its secondaries.</summary>
@@ -106,7 +126,7 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
         }
 
         // A one-phase commit needs all keys in one request.
-        return hasPrimary || !request.TryOnePc
+        return hasPrimary || request is { TryOnePc: false, ValidatedReads: null }
             ? null
             : $"the primary {KeyText.Brief(request.PrimaryLock.Span)} is not among the mutations";
     }

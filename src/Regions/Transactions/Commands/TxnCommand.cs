@@ -17,6 +17,9 @@ internal abstract class TxnCommand
     /// </summary>
     public abstract IReadOnlyList<ByteString> Keys { get; }
 
+    /// <inheritdoc cref="LatchedRequest.ReadKeys"/>
+    public virtual IReadOnlyList<ByteString> ReadKeys => [];
+
     /// <summary>
     /// If not 0, the command reads at this timestamp, or leaves a rollback there that no commit may overwrite. Commit
     /// timestamps that are chosen above all reads have to be above this one from then on.

@@ -21,6 +21,8 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 
     public override IReadOnlyList<ByteString> Keys => _command.Keys;
 
+    public override IReadOnlyList<ByteString> ReadKeys => _command.ReadKeys;
+
     public override IKeyChooser? KeyChooser => _command as IKeyChooser;
 
     // Only commands write transactional rows. Deletes of whole ranges ignore transactions.
@@ -68,7 +70,7 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
         RecentWriteFilter?.IncludeStored(snapshot, region.Id);
         using var reader = new MvccReader(snapshot, InMemoryPessimisticLocks)
         {
-            Bounds = Keys.Count > 0 ? (Keys[0], Keys[^1]) : null,
+            Bounds = Keys.Count > 0 && ReadKeys.Count == 0 ? (Keys[0], Keys[^1]) : null,
             RecentWriteFilter = RecentWriteFilter,
             KnownLocks = KnownLocks,
             Cleared = Cleared,
