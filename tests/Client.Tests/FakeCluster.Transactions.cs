@@ -77,6 +77,15 @@ internal sealed partial class FakeCluster
         }
     }
 
+    public List<ulong> CommitTimestampsBetween(ulong first, ulong last)
+    {
+        lock (_lock)
+        {
+            var all = _rows.State.Write.All.ToArray().Select(row => MvccKeys.TimestampOf(row.Key.Span));
+            return [.. all.Where(timestamp => first < timestamp && timestamp < last).Distinct()];
+        }
+    }
+
     /// <summary>Makes one-phase and async commits choose timestamps above this one.</summary>
     public void NoteRead(ulong timestamp)
     {
@@ -107,7 +116,7 @@ internal sealed partial class FakeCluster
             ScanRequest { Reverse: false } r => [r.StartKey],
             ScanLockRequest r => [r.StartKey],
             CheckReadsRequest r => r.Ranges.Select(range => range.StartKey),
-            PrewriteRequest r => r.Mutations.Select(m => m.Key),
+            PrewriteRequest r => r.Mutations.Select(m => m.Key).Concat(r.ValidatedReads?.Keys ?? []),
             CommitRequest r => r.Keys,
             BatchRollbackRequest r => r.Keys,
             PessimisticLockRequest r => r.Mutations.Select(m => m.Key),

@@ -162,14 +162,13 @@ internal static class TupleEncoding
     private static void WriteEscaped(List<byte> to, byte code, byte[] content)
     {
         to.Add(code);
-        foreach (var next in content)
+        foreach (var range in content.AsSpan().Split((byte)0))
         {
-            to.Add(next);
-            if (next == 0)
+            if (range.Start.Value > 0)
                 to.Add(Escape);
+            to.AddRange(content.AsSpan(range));
+            to.Add(0);
         }
-
-        to.Add(0);
     }
 
     /// <summary>Negative numbers have their length and digits inverted, so that larger magnitudes sort first.</summary>
@@ -223,6 +222,10 @@ internal static class TupleEncoding
 
     private static byte[]? ReadEscaped(ref ReadOnlySpan<byte> rest)
     {
+        var end = rest.IndexOf((byte)0);
+        if (end >= 0 && rest[end..] is not [0, Escape, ..])
+            return Take(ref rest, end + 1)[..end].ToArray();
+
         var content = new List<byte>();
         while (!rest.IsEmpty)
         {

@@ -119,17 +119,65 @@ public sealed class BudgetTests(BudgetTests.CountingCluster shared, ITestOutputH
         }
     }
 
+    [Theory]
+    [InlineData(false, 2)]
+    [InlineData(true, 1)]
+    public Task Lookup_in_a_table_stays_within_its_budget(bool isCovering, int roundTrips)
+    {
+        var table = NewTable("parent");
+        var byNumber = table.UniqueIndex("number", row => row.Number, isCovering);
+        return CheckAsync(
+            new Counts(roundTrips, RaftMessages: 0, Syncs: 0),
+            async transactions => Assert.NotNull(await byNumber.GetAsync(transactions, 7)),
+            transaction => table.PutAsync(transaction, new Row(1, 7))
+        );
+    }
+
+    [Theory]
+    [InlineData(false, 3)]
+    [InlineData(true, 2)]
+    public Task Page_of_an_index_stays_within_its_budget(bool isCovering, int roundTrips)
+    {
+        var table = NewTable("parent");
+        var byNumber = table.Index("number", row => row.Number, isCovering);
+        return CheckAsync(
+            new Counts(roundTrips, RaftMessages: 0, Syncs: 0),
+            async transactions => Assert.Single((await byNumber.PageAsync(transactions)).Items),
+            transaction => table.PutAsync(transaction, new Row(1, 7))
+        );
+    }
+
+    [Fact]
+    public Task Insert_of_a_child_stays_within_its_budget()
+    {
+        var parents = NewTable("parent");
+        var children = NewTable("child");
+        children.Reference("parent", parents, row => row.Number);
+        var id = 0;
+        return CheckAsync(
+            new Counts(RoundTrips: 4, RaftMessages: 2, Syncs: 2),
+            transactions => transactions.RunAsync(transaction => children.InsertAsync(transaction, new Row(id++, 1))),
+            transaction => parents.PutAsync(transaction, new Row(1, 7))
+        );
+    }
+
     public void Dispose() => _nodes.ForEach(n => n.DropsTicks = false);
 
     /// <summary>
     /// Checks the lowest counts that several operations reach. Leases need ticks, and the slower the machine is, the
     /// more samples include the work of a tick.
     /// </summary>
-    private async Task CheckAsync(Counts budget, Func<ITransactionClient, Task> operation)
+    private async Task CheckAsync(
+        Counts budget,
+        Func<ITransactionClient, Task> operation,
+        Func<ITransaction, Task>? prepare = null
+    )
     {
         var transport = new CountingTransport(new ActorClient());
         await using var tikv = await ActorClient.ConnectAsync($"127.0.0.1:{_cluster.Node(1).Port}", null, transport);
         await PrepareAsync(tikv);
+        if (prepare is not null)
+            await tikv.Transactions.RunAsync(prepare);
         var samples = new List<Counts>();
         while (samples.Count < MaxSamples && samples.Count(budget.Covers) < QuietSamples)
         {
@@ -157,6 +205,8 @@ public sealed class BudgetTests(BudgetTests.CountingCluster shared, ITestOutputH
         long Lowest(Func<Counts, long> count) => samples.Select(count).Order().ElementAt(QuietSamples - 1);
     }
 
+    private TikvTable<Row, int> NewTable(string name) => new(_prefix + name, row => row.Id);
+
     private async Task PrepareAsync(TikvClient tikv)
     {
         TikvBytes[] starts = [_prefix + "a", _prefix + "b"];
@@ -179,6 +229,8 @@ public sealed class BudgetTests(BudgetTests.CountingCluster shared, ITestOutputH
 
     public sealed class CountingCluster()
         : SharedCluster(3, CountingMailbox.Hocon + "\ntikv.internal.store.apply-gather-time = 1s");
+
+    private sealed record Row(int Id, int Number);
 
     private sealed record Counts(long RoundTrips, long RaftMessages, long Syncs)
     {

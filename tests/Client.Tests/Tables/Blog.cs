@@ -20,11 +20,11 @@ internal class OldBlog(bool isPartitioned = false)
 /// <summary>The second version, which adds indexes, a reference and a table.</summary>
 internal sealed class Blog : OldBlog
 {
-    public Blog(bool isPartitioned = false, OnDelete onDelete = OnDelete.Cascade)
+    public Blog(bool isPartitioned = false, OnDelete onDelete = OnDelete.Cascade, bool isCovering = false)
         : base(isPartitioned)
     {
-        BySlug = Posts.UniqueIndex("slug", post => post.Slug);
-        ByTag = Posts.MultiIndex("tag", post => post.Tags.Select(tag => ($"{tag}", post.Id)));
+        BySlug = Posts.UniqueIndex("slug", post => post.Slug, isCovering);
+        ByTag = Posts.MultiIndex("tag", post => post.Tags.Select(tag => ($"{tag}", post.Id)), isCovering);
         ByAuthor = Posts.Reference("author", Authors, post => post.Author, onDelete);
         ByPost = Replies.Reference("post", Posts, reply => reply.Post, OnDelete.Cascade);
         Replies.Reference("to", Replies, reply => reply.To, onDelete);

@@ -30,6 +30,7 @@ public sealed class RandomTableTests
         HashSet<string> expected =
         [
             "found by slug",
+            "looked up",
             "found by tag",
             "found by author",
             "dropped",
@@ -62,7 +63,7 @@ public sealed class RandomTableTests
             _cluster = new FakeCluster { Time = _time, TwoPhasesOnly = OneIn(4) };
             _network = new RandomNetwork(_cluster, _random);
             _isPartitioned = OneIn(2);
-            _blog = new Blog(_isPartitioned, OneIn(3) ? OnDelete.Refuse : OnDelete.Cascade);
+            _blog = new Blog(_isPartitioned, OneIn(3) ? OnDelete.Refuse : OnDelete.Cascade, isCovering: OneIn(2));
         }
 
         private bool IsOver => _time.GetElapsedTime(0) > TimeSpan.FromSeconds(50);
@@ -85,6 +86,7 @@ public sealed class RandomTableTests
                     .. Indexes.Select(index => RepeatAsync(5000, own => ChangeAsync(own, index))),
                     RepeatAsync(5000, own => ChangeAsync(own, Indexes[_random.Next(3)])),
                     RepeatAsync(500, CheckSnapshotAsync),
+                    RepeatAsync(400, LookUpAsync),
                     RepeatAsync(2000, _ => Task.FromResult(_network.HasFaults = OneIn(5))),
                 ]);
                 _network.HasFaults = false;
@@ -210,6 +212,39 @@ public sealed class RandomTableTests
 
             if (await _blog.Posts.DropIndexAsync(client, index.Name, progress: null, crash.Token))
                 _outcomes.Add("dropped");
+        }
+
+        /// <summary>If no snapshot around a look-up shows a change, it must find what they show.</summary>
+        private async Task LookUpAsync(ITransactionClient client)
+        {
+            var wanted = AnyPost() with { Slug = $"s{_random.Next(6)}" };
+            var index = _isPartitioned ? _blog.BySlug.In(wanted.Tenant) : _blog.BySlug;
+            using var before = await client.SnapshotAsync();
+            var found = await index.GetAsync(client, wanted.Slug);
+            using var after = await client.SnapshotAsync();
+            var first = await OwnersAsync(before);
+            var last = await OwnersAsync(after);
+            if (found is null ? first.Count == 0 || last.Count == 0 : first.Contains(found) || last.Contains(found))
+            {
+                _outcomes.Add("looked up");
+                return;
+            }
+
+            foreach (var timestamp in _cluster.CommitTimestampsBetween(before.Timestamp, after.Timestamp))
+            {
+                using var between = client.SnapshotAt(timestamp);
+                var owners = await OwnersAsync(between);
+                if (found is null ? owners.Count == 0 : owners.Contains(found))
+                    return;
+            }
+
+            Assert.Fail($"the look-up of {wanted.Slug} found {found}, which was never true while it ran");
+
+            ValueTask<List<Post>> OwnersAsync(ISnapshot snapshot) =>
+                _blog
+                    .Posts.ScanAsync(snapshot)
+                    .Where(post => post.Tenant == wanted.Tenant && post.Slug == wanted.Slug)
+                    .ToListAsync();
         }
 
         private async Task CheckSnapshotAsync(ITransactionClient client)

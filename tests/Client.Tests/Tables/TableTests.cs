@@ -23,7 +23,7 @@ public sealed class TableTests : TableTestBase
             var text = string.Join('\n', pairs.Select(p => $"{TupleKey.FromBytes(p.Key)} {Format(p.Value)}".Trim()));
             Assert.Equal(
                 """
-                ("table:post") {"format":1,"revision":N,"key":"(long, long)","isPartitioned":true,"isDropping":false,"shape":{"members":{"":"object","id":"long","slug":"string","tags":"string","author":"long","tenant":"long"},"addedAt":{}},"newMembers":[],"migration":0,"requiredMigration":0,"oldestForm":0,"migrations":{},"indexes":{"slug":{"id":N,"state":"Ready","type":"(string)","isUnique":true},"tag":{"id":N,"state":"Ready","type":"(string, long)","isUnique":false},"author":{"id":N,"state":"Ready","type":"(long)","isUnique":false,"parent":"author"}},"children":["reply.post"],"deletionIntents":{}}
+                ("table:post") {"format":1,"revision":N,"key":"(long, long)","isPartitioned":true,"isDropping":false,"shape":{"members":{"":"object","id":"long","slug":"string","tags":"string","author":"long","tenant":"long"},"addedAt":{}},"newMembers":[],"migration":0,"requiredMigration":0,"oldestForm":0,"migrations":{},"indexes":{"slug":{"id":N,"state":"Ready","type":"(string)","isUnique":true,"isCovering":false},"tag":{"id":N,"state":"Ready","type":"(string, long)","isUnique":false,"isCovering":false},"author":{"id":N,"state":"Ready","type":"(long)","isUnique":false,"parent":"author","isCovering":false}},"children":["reply.post"],"deletionIntents":{}}
                 ("table:post", null, "by:author", 1, (3, 7))
                 ("table:post", 3, "by:slug", "figs") ((3, 7))
                 ("table:post", 3, "by:tag", "a", 7, (3, 7))
@@ -163,7 +163,7 @@ public sealed class TableTests : TableTestBase
                 )
             );
             Assert.Equal(
-                "BatchGet Prewrite CheckReads Commit",
+                "BatchGet Prewrite",
                 await RequestsOfAsync(t => _blog.Posts.InsertAsync(t, new(3, Author: 1)))
             );
             Assert.Equal(

@@ -29,10 +29,7 @@ public sealed class TableWriteTests : TableTestBase
             await PutAsync(_blog.Authors, [.. ids.Select(id => new Author(id))]);
             await PutAsync(_blog.Posts, new Post(100, Author: 0));
             var posts = ids.ConvertAll(id => new Post(id, Author: id));
-            Assert.Equal(
-                "BatchGet Prewrite CheckReads Commit",
-                await RequestsOfAsync(t => _blog.Posts.BatchInsertAsync(t, posts))
-            );
+            Assert.Equal("BatchGet Prewrite", await RequestsOfAsync(t => _blog.Posts.BatchInsertAsync(t, posts)));
             Assert.Equal("BatchGet Prewrite", await RequestsOfAsync(t => _blog.Posts.BatchPutAsync(t, posts)));
         });
 

@@ -26,8 +26,17 @@ internal readonly record struct IndexEntry(
     public string MissingParentError =>
         $"record {Owner} names the parent {Value} in {Index}, but table {Index.Parent!.Name} has no such record";
 
-    /// <summary>Returns the stored value: the owner as a nested tuple, unless the key has it.</summary>
-    public TikvBytes ToStoredValue() => IsUnique ? new TupleKey(Owner) : default;
+    /// <summary>
+    /// Returns the stored value. It is a tuple of the owner and the record if the index is covering, and of the owner
+    /// if the entry is unique. Otherwise it is empty.
+    /// </summary>
+    /// <param name="record">The record's stored value.</param>
+    public TikvBytes ToStoredValue(byte[] record)
+    {
+        if (Index.IsCovering)
+            return TupleKey.FromParts([Owner.Decode(), record]);
+        return IsUnique ? new TupleKey(Owner) : default;
+    }
 }
 
 /// <summary>What this program has declared about an index. A reference is an index of its parents' keys.</summary>
@@ -53,6 +62,9 @@ internal sealed class IndexSchema(
     public TableSection Section { get; } = table.Keys.EntriesOf(name, isReference: parent is not null);
 
     public bool IsUnique { get; init; }
+
+    /// <summary>Whether each entry holds a copy of its record.</summary>
+    public bool IsCovering { get; init; }
 
     public bool Cascades { get; init; }
 
@@ -91,8 +103,24 @@ internal sealed class IndexSchema(
     /// <summary>Returns the primary key to which a stored entry points; null if it is malformed.</summary>
     public TupleKey? OwnerOf(Pair entry)
     {
-        var parts = entry.Value.Length == 0 ? Section.PartsOf(entry.Key) : TupleEncoding.TryReadParts(entry.Value);
-        return parts is [.., List<object?> { Count: > 0 } owner] ? TupleKey.FromParts(owner) : null;
+        var part =
+            entry.Value.Length == 0
+                ? Section.PartsOf(entry.Key)?.LastOrDefault()
+                : TupleEncoding.TryReadParts(entry.Value)?.FirstOrDefault();
+        return part is List<object?> { Count: > 0 } owner ? TupleKey.FromParts(owner) : null;
+    }
+
+    /// <returns>The record that an entry holds; null if it holds none, or one that doesn't have this entry.</returns>
+    public Row? ReadCopy(Pair entry, ITikvSerializer serializer) =>
+        IsCovering && TupleEncoding.TryReadParts(entry.Value) is [List<object?> owner, byte[] record]
+            ? ReadIfMatching(entry, TupleKey.FromParts(owner), record, serializer)
+            : null;
+
+    /// <returns>Null if the record doesn't have the entry.</returns>
+    public Row? ReadIfMatching(Pair entry, TupleKey owner, byte[] record, ITikvSerializer serializer)
+    {
+        var row = table.Read(owner, record, serializer);
+        return EntriesOf(row).Exists(own => own.Key == entry.Key) ? row : null;
     }
 
     /// <returns>The row of each entry; null if the record is absent, or doesn't have that entry.</returns>

@@ -6,18 +6,6 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Tables;
 
-/// <summary>A definition that was stored from one timestamp to another, and may be used a little longer.</summary>
-internal sealed record DefinitionLease(TableDefinition Definition, ulong FirstRead, ulong LastRead)
-{
-    /// <summary>A difference of timestamps. All programs must have the same, so it is no setting.</summary>
-    public static readonly ulong Duration = (ulong)TimestampLayout.Compose(3000, 0);
-
-    public ulong End => LastRead + Duration;
-
-    /// <summary>Writers renew the lease from here on, so that their commits rarely have to.</summary>
-    public ulong RenewalTime => End - Duration / 3;
-}
-
 /// <summary>Reads, caches and changes the definitions of tables for one client. Thread-safe.</summary>
 internal sealed class TableCatalog(TxnContext context)
 {
@@ -104,8 +92,8 @@ internal sealed class TableCatalog(TxnContext context)
     {
         if (_leases.TryGetValue(table.Name, out var lease) && Compare(table, lease).ReadError is null)
         {
-            if (context.EstimatedTimestamp >= lease.RenewalTime && _renewing.TryAdd(table.Name, true))
-                RunInBackground(() => RenewAsync(table.Name));
+            if (context.EstimatedTimestamp >= lease.RenewalTime)
+                RenewInBackground(table.Name);
             return;
         }
 
@@ -127,7 +115,7 @@ internal sealed class TableCatalog(TxnContext context)
     {
         var lease = _leases.GetValueOrDefault(index.Table.Name);
         var isCovered = lease?.FirstRead <= snapshot.Timestamp && snapshot.Timestamp < lease.End;
-        if (isCovered && IsReady(lease!))
+        if (isCovered && IsReady(index, lease!))
             return lease;
         lease = await ReadAsync(index.Table.Name, snapshot, cancellation).ConfigureAwait(false);
         if (lease is null)
@@ -136,22 +124,42 @@ internal sealed class TableCatalog(TxnContext context)
         return lease.Definition.Find(index) is { IsComplete: true }
             ? lease
             : throw IndexNotReadyException.Of($"{index}");
+    }
 
-        bool IsReady(DefinitionLease cached) =>
-            Compare(index.Table, cached) is { ReadError: null, PendingError: null }
-            && cached.Definition.Indexes.GetValueOrDefault(index.Name) is { IsComplete: true } stored
-            && stored.Matches(index);
+    /// <summary>
+    /// Returns a lease by which an index is ready for reads without a timestamp; null if there is none. It must still
+    /// hold after them.
+    /// </summary>
+    public DefinitionLease? FindForLatestReads(IndexSchema index)
+    {
+        if (!_leases.TryGetValue(index.Table.Name, out var lease) || !IsReady(index, lease))
+            return null;
+        // If the lease has ended, the caller's snapshot renews it.
+        if (lease.NeedsRenewalNow(context.Time) && context.EstimatedTimestamp < lease.End)
+            RenewInBackground(index.Table.Name);
+        return lease.HoldsNow(context.Time) ? lease : null;
     }
 
     /// <returns>Null if the table doesn't exist.</returns>
     public async Task<DefinitionLease?> ReadLatestAsync(string table, CancellationToken cancellation)
     {
+        var requestedAt = (context.Time.GetTimestamp(), context.Time.GetUtcNow());
         using var now = await Client.SnapshotAsync(cancellation).ConfigureAwait(false);
-        return await ReadAsync(table, now, cancellation).ConfigureAwait(false);
+        return await ReadAsync(table, now, cancellation, requestedAt).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Waits until no program relies on a definition before this one. Transactions follow PD's time, which can jump
+    /// forward, and reads without a timestamp follow their own clocks.
+    /// </summary>
+    public async Task WaitForOlderLeasesAsync(DefinitionLease lease, CancellationToken cancellation)
+    {
+        await DelayAsync(DefinitionLease.Term, cancellation).ConfigureAwait(false);
+        await WaitUntilAsync(lease.End, cancellation).ConfigureAwait(false);
     }
 
     /// <summary>Waits until PD has reached a timestamp.</summary>
-    public async Task WaitUntilAsync(ulong timestamp, CancellationToken cancellation)
+    private async Task WaitUntilAsync(ulong timestamp, CancellationToken cancellation)
     {
         while (true)
         {
@@ -160,10 +168,7 @@ internal sealed class TableCatalog(TxnContext context)
             if (now >= timestamp)
                 return;
             var milliseconds = TimestampLayout.Physical((long)(timestamp - now)) + 1;
-            // A cancelled Delay would continue on another thread, which a simulation cannot replay.
-            await Task.Delay(TimeSpan.FromMilliseconds(milliseconds), context.Time, CancellationToken.None)
-                .WaitAsync(cancellation)
-                .ConfigureAwait(false);
+            await DelayAsync(TimeSpan.FromMilliseconds(milliseconds), cancellation).ConfigureAwait(false);
         }
     }
 
@@ -193,6 +198,21 @@ internal sealed class TableCatalog(TxnContext context)
         }
     }
 
+    private bool IsReady(IndexSchema index, DefinitionLease lease) =>
+        Compare(index.Table, lease) is { ReadError: null, PendingError: null }
+        && lease.Definition.Indexes.GetValueOrDefault(index.Name) is { IsComplete: true } stored
+        && stored.Matches(index);
+
+    /// <summary>A cancelled Delay would continue on another thread, which a simulation cannot replay.</summary>
+    private Task DelayAsync(TimeSpan time, CancellationToken cancellation) =>
+        Task.Delay(time, context.Time, CancellationToken.None).WaitAsync(cancellation);
+
+    private void RenewInBackground(string table)
+    {
+        if (_renewing.TryAdd(table, true))
+            RunInBackground(() => RenewAsync(table));
+    }
+
     private void RunInBackground(Func<Task> work) =>
         context.Background.Run(async () =>
         {
@@ -218,7 +238,12 @@ internal sealed class TableCatalog(TxnContext context)
         }
     }
 
-    private async Task<DefinitionLease?> ReadAsync(string table, ISnapshot snapshot, CancellationToken cancellation)
+    private async Task<DefinitionLease?> ReadAsync(
+        string table,
+        ISnapshot snapshot,
+        CancellationToken cancellation,
+        (long, DateTimeOffset)? requestedAt = null
+    )
     {
         if (await TableDefinition.ReadAsync(snapshot, table, cancellation).ConfigureAwait(false) is not { } definition)
         {
@@ -227,15 +252,23 @@ internal sealed class TableCatalog(TxnContext context)
             return null;
         }
 
-        var read = new DefinitionLease(definition, snapshot.Timestamp, snapshot.Timestamp);
+        var read = new DefinitionLease(definition, snapshot.Timestamp, snapshot.Timestamp)
+        {
+            RequestedAt = requestedAt,
+        };
         var cached = _leases.AddOrUpdate(table, read, (_, known) => Merge(known, read));
         return cached.Definition.Revision == definition.Revision ? cached : read;
     }
 
     private static DefinitionLease Merge(DefinitionLease a, DefinitionLease b)
     {
-        var newer = a.LastRead > b.LastRead ? a : b;
-        var isSame = a.Definition.Revision == b.Definition.Revision;
-        return isSame ? newer with { FirstRead = Math.Min(a.FirstRead, b.FirstRead) } : newer;
+        var (older, newer) = a.LastRead > b.LastRead ? (b, a) : (a, b);
+        if (a.Definition.Revision != b.Definition.Revision)
+            return newer;
+        return newer with
+        {
+            FirstRead = Math.Min(a.FirstRead, b.FirstRead),
+            RequestedAt = newer.RequestedAt ?? older.RequestedAt,
+        };
     }
 }

@@ -33,7 +33,14 @@ internal enum IndexState
 /// <param name="Id">The timestamp at which the index was added. It differs for an index that is built again.</param>
 /// <param name="Type">The <see cref="TupleType.Name"/> of its values.</param>
 /// <param name="Parent">The table to which a reference points; null for other indexes.</param>
-internal sealed record IndexDefinition(ulong Id, IndexState State, string Type, bool IsUnique, string? Parent = null)
+internal sealed record IndexDefinition(
+    ulong Id,
+    IndexState State,
+    string Type,
+    bool IsUnique,
+    string? Parent = null,
+    bool IsCovering = false
+)
 {
     internal bool AddsEntries => State is IndexState.Building or IndexState.Ready or IndexState.Retiring;
 
@@ -42,7 +49,10 @@ internal sealed record IndexDefinition(ulong Id, IndexState State, string Type, 
     internal bool IsBeingBuilt => State is IndexState.Announced or IndexState.Building;
 
     public bool Matches(IndexSchema index) =>
-        Type == index.Type.Name && IsUnique == index.IsUnique && Parent == index.Parent?.Name;
+        Type == index.Type.Name
+        && IsUnique == index.IsUnique
+        && Parent == index.Parent?.Name
+        && IsCovering == index.IsCovering;
 }
 
 /// <summary>
@@ -144,8 +154,8 @@ internal sealed class TableDefinition
         return stored.Matches(index)
             ? stored
             : throw new TableDefinitionException(
-                $"{index} exists with the values {stored.Type}, and with another type, uniqueness or parent than this "
-                    + "program declares: give the new one another name, or drop the old one first"
+                $"{index} exists with the values {stored.Type}, and with another type, uniqueness, covering or parent "
+                    + "than this program declares: give the new one another name, or drop the old one first"
             );
     }
 

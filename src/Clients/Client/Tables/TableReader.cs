@@ -76,13 +76,23 @@ internal sealed class TableReader(ITransactionalReader source) : IKeyReader, IDi
     }
 
     /// <inheritdoc cref="IndexSchema.LoadMatchingAsync"/>
-    public Task<List<Row>> LoadAsync(IndexSchema index, IReadOnlyList<Pair> entries, CancellationToken cancellation) =>
-        index.LoadMatchingAsync(
+    public Task<List<Row>> LoadAsync(IndexSchema index, IReadOnlyList<Pair> entries, CancellationToken cancellation)
+    {
+        // A record that the transaction has locked may be newer than the copies in its snapshot.
+        if (index.IsCovering && _transaction is not { Transaction.IsPessimistic: true })
+        {
+            var copies = entries.Select(entry => index.ReadCopy(entry, Serializer)).OfType<Row>().ToList();
+            if (copies.Count == entries.Count)
+                return Task.FromResult(copies);
+        }
+
+        return index.LoadMatchingAsync(
             this,
             entries,
             () => _transaction?.Transaction.FixSnapshotAsync(cancellation) ?? Task.FromResult((ISnapshot)_source),
             cancellation
         );
+    }
 
     public void Dispose()
     {

@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using TiKvActors.Client.Tables;
+using TiKvActors.Client.Transactions;
 
 namespace TiKvActors.Client;
 
@@ -108,7 +109,7 @@ public class TikvIndex<T>
 
     /// <summary>
     /// Compares the index with all records while the table is in use. They can differ if the index's function has
-    /// changed, or if someone has written the table's keys directly.
+    /// changed, or if someone has written the table's keys directly. An outdated copy counts as a missing entry.
     /// </summary>
     /// <param name="repair">Adds missing entries and deletes stale ones. All programs need the same function.</param>
     /// <param name="progress">Gets a report after each transaction.</param>
@@ -157,6 +158,13 @@ public sealed class TikvUniqueIndex<T, TValue> : TikvIndex<T>
     )
     {
         TikvBytes key = Schema.Section.KeyOf([.. Partition, .. Schema.Type.Encode(value)]);
+        if (reader is TransactionClient client)
+        {
+            var latest = await LatestLookup.TryAsync(client, Schema, key, cancellationToken).ConfigureAwait(false);
+            if (latest.IsCertain)
+                return (T?)latest.Row?.Record;
+        }
+
         using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
         if (await view.GetAsync(key, cancellationToken).ConfigureAwait(false) is not { } entry)
             return null;

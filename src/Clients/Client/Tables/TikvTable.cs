@@ -65,25 +65,52 @@ public sealed class TikvTable<T, TKey>
     public TKey KeyOf(T record) => _keyOf(record ?? throw new ArgumentNullException(nameof(record)));
 
     /// <summary>Declares an index. If the table exists, it needs <see cref="TikvIndex{T}.BuildAsync"/>.</summary>
+    /// <param name="name">Identifies the index in its table. It cannot contain a dot.</param>
+    /// <param name="value">Returns the value by which a record is found.</param>
+    /// <param name="isCovering">
+    /// If true, each entry holds a copy of its record, so a query needn't fetch the records. Each change of a record
+    /// then rewrites its copies.
+    /// </param>
     /// <exception cref="InvalidOperationException">The table is in use already.</exception>
     /// <exception cref="ArgumentException">A value cannot have this type.</exception>
-    public TikvIndex<T> Index<TValue>(string name, Func<T, TValue> value) => MultiIndex(name, One(value));
+    public TikvIndex<T> Index<TValue>(string name, Func<T, TValue> value, bool isCovering = false) =>
+        MultiIndex(name, One(value), isCovering);
 
     /// <summary>Declares an index with any number of values for a record.</summary>
-    /// <inheritdoc cref="Index" path="/exception"/>
-    public TikvIndex<T> MultiIndex<TValue>(string name, Func<T, IEnumerable<TValue>?> values) =>
-        new(Declare(new IndexSchema(_schema, name, typeof(TValue), Untyped(values))), partition: []);
+    /// <inheritdoc cref="Index" path="/*[not(self::summary)]"/>
+    public TikvIndex<T> MultiIndex<TValue>(
+        string name,
+        Func<T, IEnumerable<TValue>?> values,
+        bool isCovering = false
+    ) =>
+        new(
+            Declare(new IndexSchema(_schema, name, typeof(TValue), Untyped(values)) { IsCovering = isCovering }),
+            partition: []
+        );
 
     /// <summary>Declares an index in which no two records have the same value, unless it contains a null.</summary>
-    /// <inheritdoc cref="Index" path="/exception"/>
-    public TikvUniqueIndex<T, TValue> UniqueIndex<TValue>(string name, Func<T, TValue> value) =>
-        UniqueMultiIndex(name, One(value));
+    /// <inheritdoc cref="Index" path="/*[not(self::summary)]"/>
+    public TikvUniqueIndex<T, TValue> UniqueIndex<TValue>(
+        string name,
+        Func<T, TValue> value,
+        bool isCovering = false
+    ) => UniqueMultiIndex(name, One(value), isCovering);
 
     /// <summary>Declares a unique index with any number of values for a record.</summary>
-    /// <inheritdoc cref="Index" path="/exception"/>
-    public TikvUniqueIndex<T, TValue> UniqueMultiIndex<TValue>(string name, Func<T, IEnumerable<TValue>?> values) =>
+    /// <inheritdoc cref="Index" path="/*[not(self::summary)]"/>
+    public TikvUniqueIndex<T, TValue> UniqueMultiIndex<TValue>(
+        string name,
+        Func<T, IEnumerable<TValue>?> values,
+        bool isCovering = false
+    ) =>
         new(
-            Declare(new IndexSchema(_schema, name, typeof(TValue), Untyped(values)) { IsUnique = true }),
+            Declare(
+                new IndexSchema(_schema, name, typeof(TValue), Untyped(values))
+                {
+                    IsUnique = true,
+                    IsCovering = isCovering,
+                }
+            ),
             partition: []
         );
 

@@ -13,8 +13,11 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
     private readonly Dictionary<TikvBytes, KeyWrite> _writes = [];
     private readonly List<KeyRange> _requiredReads = [];
 
-    /// <summary>Deleted unique entries of incomplete indexes. Each may belong to a duplicate of its record.</summary>
-    private readonly List<IndexEntry> _possiblyForeign = [];
+    /// <summary>
+    /// The deletions and rewrites of unique entries of incomplete indexes. Each entry may belong to a duplicate of its
+    /// record.
+    /// </summary>
+    private readonly Dictionary<IndexEntry, KeyWrite> _possiblyForeign = [];
     private long _bytes;
 
     public TableTransaction Tables => tables;
@@ -35,30 +38,46 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
             ? await ReadForUpdateAsync(table, rows.ConvertAll(row => row.Key)).ConfigureAwait(false)
             : null;
         var values = new List<byte[]>();
-        var added = new List<IndexEntry>();
+        var added = new List<(IndexEntry Entry, byte[] Record)>();
         foreach (var (i, row) in rows.Index())
         {
             checkOld?.Invoke(olds![i]);
             values.Add(rules.Encode(row, olds?[i]));
             Add(new KeyWrite(op, table.StoredKeyOf(row.Key), values[i]));
-            added.AddRange(ChangeEntries(table, rules.Definition, olds?[i], row));
+            var entries = ChangeEntries(table, rules.Definition, olds?[i], row with { Value = values[i] });
+            added.AddRange(entries.Select(entry => (entry, values[i])));
         }
 
         // These come after all deletions, so that one record can take over the unique value of another.
         await SpareForeignEntriesAsync().ConfigureAwait(false);
-        foreach (var entry in added)
+        foreach (var (entry, record) in added)
         {
             if (entry.IsTooLong)
                 throw new InvalidRequestException(entry.TooLongError);
-            Add(new KeyWrite(entry.IsUnique ? Op.Insert : Op.Put, entry.Key, entry.ToStoredValue()));
+            Add(new KeyWrite(entry.IsUnique ? Op.Insert : Op.Put, entry.Key, entry.ToStoredValue(record)));
         }
 
         // A parent may be one of the rows.
-        var references = added.FindAll(entry => entry.ParentKey is { } parent && !_writes.ContainsKey(parent));
+        var references = added
+            .Select(one => one.Entry)
+            .Where(entry => entry.ParentKey is { } parent && !_writes.ContainsKey(parent))
+            .ToList();
         if (references.Count > 0)
             await RequireParentsAsync([.. references.DistinctBy(entry => (entry.Index, entry.Value))])
                 .ConfigureAwait(false);
         return values;
+    }
+
+    /// <summary>Gives records other stored values with the same meaning, and so with the same entries.</summary>
+    public async Task RewriteAsync(TableSchema table, List<Row> rows, Func<Row, byte[]> rewrite)
+    {
+        var definition = (await tables.OpenAsync(table, cancellation).ConfigureAwait(false)).Definition;
+        foreach (var row in rows)
+        {
+            var rewritten = row with { Value = rewrite(row) };
+            Add(new KeyWrite(Op.Put, table.StoredKeyOf(row.Key), rewritten.Value));
+            ChangeEntries(table, definition, row, rewritten);
+        }
     }
 
     /// <summary>Deletes records with their entries, but not their children.</summary>
@@ -123,7 +142,8 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
         return await table.LoadAsync(_transaction, keys, cancellation).ConfigureAwait(false);
     }
 
-    /// <summary>Deletes the entries that a record no longer has.</summary>
+    /// <summary>Deletes the entries that a record no longer has, and updates its copies in the others.</summary>
+    /// <param name="after">Has the value that is stored.</param>
     /// <returns>The entries to add.</returns>
     private List<IndexEntry> ChangeEntries(TableSchema table, TableDefinition definition, Row? before, Row? after)
     {
@@ -136,12 +156,20 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
                 continue;
             var oldEntries = OldEntriesOf(index, stored, before);
             var newEntries = index.EntriesOf(after);
-            foreach (var entry in oldEntries.Except(newEntries).Where(entry => !entry.IsTooLong))
+            var kept = oldEntries.Intersect(newEntries).ToHashSet();
+            foreach (var entry in oldEntries.Where(entry => !entry.IsTooLong))
             {
-                Add(new KeyWrite(Op.Del, entry.Key));
+                var isKept = kept.Contains(entry);
+                if (isKept && !index.IsCovering)
+                    continue;
+                var write =
+                    isKept && stored.AddsEntries
+                        ? new KeyWrite(Op.Put, entry.Key, entry.ToStoredValue(after!.Value))
+                        : new KeyWrite(Op.Del, entry.Key);
+                Add(write);
                 tables.NoteChanged(entry);
                 if (!stored.IsComplete && entry.IsUnique)
-                    _possiblyForeign.Add(entry);
+                    _possiblyForeign[entry] = write;
             }
 
             if (stored.AddsEntries)
@@ -178,16 +206,16 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
     {
         if (_possiblyForeign.Count == 0)
             return;
+        var entries = _possiblyForeign.Keys.ToList();
         var values = await _transaction
-            .BatchGetAsync(_possiblyForeign.ConvertAll(entry => entry.Key), cancellation)
+            .BatchGetAsync(entries.ConvertAll(entry => entry.Key), cancellation)
             .ConfigureAwait(false);
-        var deleted = _possiblyForeign.ToHashSet();
-        foreach (var (entry, value) in _possiblyForeign.Zip(values))
+        foreach (var (entry, value) in entries.Zip(values))
         {
             if (value is null || entry.Index.OwnerOf(new Pair(entry.Key.ToArray(), value)) is not { } owner)
                 continue;
-            if (!deleted.Contains(entry with { Owner = owner }))
-                Add(new KeyWrite(Op.Put, entry.Key, value));
+            var isChanged = _possiblyForeign.TryGetValue(entry with { Owner = owner }, out var ownersWrite);
+            Add(isChanged ? ownersWrite : new KeyWrite(Op.Put, entry.Key, value));
         }
 
         _possiblyForeign.Clear();

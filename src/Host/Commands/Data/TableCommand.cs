@@ -82,6 +82,7 @@ internal static class TableCommand
             json.WriteString("name", index.Key);
             json.WriteString("state", TableSummary.StateOf(index.Value));
             json.WriteBoolean("unique", index.Value.IsUnique);
+            json.WriteBoolean("covering", index.Value.IsCovering);
             json.WriteString("parent", index.Value.Parent);
         });
     }

@@ -40,7 +40,8 @@ internal sealed record TableSummary(StoredTable Table, long? Records, bool HasMo
 
     /// <summary>Returns, for example, "email (unique, building)".</summary>
     public static string Describe(string name, IndexDefinition index) =>
-        $"{name} ({(index.IsUnique ? "unique, " : "")}{(index.Parent is null ? "" : $"refers to {index.Parent}, ")}"
+        $"{name} ({(index.IsUnique ? "unique, " : "")}{(index.IsCovering ? "covering, " : "")}"
+        + $"{(index.Parent is null ? "" : $"refers to {index.Parent}, ")}"
         + $"{StateOf(index)})";
 
     /// <summary>Describes the tables of a client's keyspace. The time doesn't grow with their sizes.</summary>

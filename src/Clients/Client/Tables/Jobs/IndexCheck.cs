@@ -22,7 +22,7 @@ internal sealed class IndexCheck(IndexSchema index, bool repair, CancellationTok
     /// <param name="pairs">Loses the records that don't fit into this batch.</param>
     public async Task<TableReport> FindMissingAsync(ITransaction transaction, List<Pair> pairs)
     {
-        var entries = new List<IndexEntry>();
+        var entries = new List<(IndexEntry Entry, byte[] Record)>();
         var records = 0;
         var taken = 0;
         while (taken < pairs.Count && entries.Count < MaxBatchEntries)
@@ -32,20 +32,23 @@ internal sealed class IndexCheck(IndexSchema index, bool repair, CancellationTok
                 continue;
             var row = index.Table.Read(key, pair.Value, transaction.Serializer);
             index.CheckStable(row, index.Table.Read(key, pair.Value, transaction.Serializer));
-            entries.AddRange(index.EntriesOf(row));
+            entries.AddRange(index.EntriesOf(row).Select(entry => (entry, row.Value)));
             records++;
         }
 
         pairs.RemoveRange(taken, pairs.Count - taken);
         // The transaction keeps what it has read, so the gets below need no requests.
-        var keys = entries.Where(entry => !entry.IsTooLong).SelectMany(entry => new[] { entry.Key, entry.ParentKey });
+        var keys = entries
+            .Select(one => one.Entry)
+            .Where(entry => !entry.IsTooLong)
+            .SelectMany(entry => new[] { entry.Key, entry.ParentKey });
         await transaction.BatchGetAsync([.. keys.OfType<TikvBytes>().Distinct()], cancellation).ConfigureAwait(false);
         var violations = new List<IndexViolation>();
         var missing = 0;
-        foreach (var entry in entries)
+        foreach (var (entry, record) in entries)
         {
             if (
-                await CheckAsync(transaction, entry, error => violations.Add(new(entry.Owner, error)))
+                await CheckAsync(transaction, entry, record, error => violations.Add(new(entry.Owner, error)))
                     .ConfigureAwait(false)
             )
                 missing++;
@@ -60,8 +63,13 @@ internal sealed class IndexCheck(IndexSchema index, bool repair, CancellationTok
         };
     }
 
-    /// <returns>True if the entry was missing, and can be added.</returns>
-    private async Task<bool> CheckAsync(ITransaction transaction, IndexEntry entry, Action<string> report)
+    /// <returns>True if the entry was missing or had an outdated copy, and can be written.</returns>
+    private async Task<bool> CheckAsync(
+        ITransaction transaction,
+        IndexEntry entry,
+        byte[] record,
+        Action<string> report
+    )
     {
         if (entry.IsTooLong)
         {
@@ -75,9 +83,13 @@ internal sealed class IndexCheck(IndexSchema index, bool repair, CancellationTok
         if (await transaction.GetAsync(entry.Key, cancellation).ConfigureAwait(false) is { } value)
         {
             var stored = new Pair(entry.Key.ToArray(), value);
-            if (index.OwnerOf(stored) == entry.Owner)
+            if (entry.ToStoredValue(record) == value)
                 return false;
-            if (await index.LoadAsync(transaction, [stored], cancellation).ConfigureAwait(false) is [{ } other])
+            var isOwn = index.OwnerOf(stored) == entry.Owner;
+            if (
+                !isOwn
+                && await index.LoadAsync(transaction, [stored], cancellation).ConfigureAwait(false) is [{ } other]
+            )
             {
                 report(
                     $"records {other.Key} and {entry.Owner} both have the value {entry.Value} in the unique {index}"
@@ -88,7 +100,7 @@ internal sealed class IndexCheck(IndexSchema index, bool repair, CancellationTok
 
         if (!repair)
             return true;
-        await transaction.PutAsync(entry.Key, entry.ToStoredValue(), cancellation).ConfigureAwait(false);
+        await transaction.PutAsync(entry.Key, entry.ToStoredValue(record), cancellation).ConfigureAwait(false);
         if (parent is not null)
             TableTransaction.Of(transaction).Transaction.RequireUnchanged(KeyRange.Key(parent.Value));
         return true;

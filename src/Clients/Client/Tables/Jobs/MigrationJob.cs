@@ -88,20 +88,19 @@ internal sealed class MigrationJob(TableJob job, TableSchema table)
         }
     }
 
-    /// <summary>
-    /// Changes only the JSON, so it keeps the members that the class lacks. The entries stay the same.
-    /// </summary>
+    /// <summary>Changes only the JSON, so it keeps the members that the class lacks.</summary>
     private async Task<TableReport> RewriteBatchAsync(ITransaction transaction, List<Pair> pairs)
     {
         var older = pairs.FindAll(pair => RecordCodec.Unmark(pair.Value).Form < Newest);
         var rows = table.ReadAll(older, transaction.Serializer).ToList();
-        foreach (var row in rows)
-        {
-            var value = RecordCodec.Mark(Newest, table.Codec.Upgrade(row.Value, Newest, transaction.Serializer));
-            await transaction.PutAsync(table.StoredKeyOf(row.Key), value, job.Cancellation).ConfigureAwait(false);
-        }
-
+        await TableTransaction
+            .Of(transaction)
+            .WriteAsync(plan => plan.RewriteAsync(table, rows, Upgrade), job.Cancellation)
+            .ConfigureAwait(false);
         return new TableReport { Records = rows.Count };
+
+        byte[] Upgrade(Row row) =>
+            RecordCodec.Mark(Newest, table.Codec.Upgrade(row.Value, Newest, transaction.Serializer));
     }
 
     /// <summary>Finds a record that the program cannot read or index, while there is still a way back.</summary>

@@ -29,8 +29,8 @@ internal sealed class TableJob(
 
     public Task EditAsync(Func<DefinitionEditor, Task> edit) => Catalog.EditAsync(edit, cancellation);
 
-    /// <summary>Waits until no transaction can commit that relies on an earlier definition.</summary>
-    public Task WaitForOlderLeasesAsync(DefinitionLease lease) => Catalog.WaitUntilAsync(lease.End, cancellation);
+    /// <inheritdoc cref="TableCatalog.WaitForOlderLeasesAsync"/>
+    public Task WaitForOlderLeasesAsync(DefinitionLease lease) => Catalog.WaitForOlderLeasesAsync(lease, cancellation);
 
     public void AddToReport(TableReport done)
     {

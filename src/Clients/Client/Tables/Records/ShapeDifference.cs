@@ -88,7 +88,10 @@ internal sealed class ShapeDifference
             else if (added.Count > 0 && _stored.KindOf(member) != RecordShape.Enum)
                 yield return Convert(path, $"{Quote(path)} is stored, but the class has {Quote(added[0])} instead");
             else if (IsRenumbered(member))
-                yield return Convert(path, $"{Quote(path)} is stored as {_stored.KindOf(path)}, but the class lacks it");
+                yield return Convert(
+                    path,
+                    $"{Quote(path)} is stored as {_stored.KindOf(path)}, but the class lacks it"
+                );
         }
     }
 

@@ -1,0 +1,37 @@
+using TiKvActors.Client.Transactions;
+
+namespace TiKvActors.Client.Tables;
+
+/// <summary>
+/// Looks a value up in a unique index with gets that need no timestamp. Each of them is linearizable, and the last one
+/// decides: it finds no entry, an entry with its record, or a record that still has the value.
+/// </summary>
+internal static class LatestLookup
+{
+    /// <param name="key">The key of the value's entry.</param>
+    /// <returns>If the result is not certain, the caller has to use a snapshot.</returns>
+    public static async Task<(bool IsCertain, Row? Row)> TryAsync(
+        TransactionClient client,
+        IndexSchema index,
+        TikvBytes key,
+        CancellationToken cancellation
+    )
+    {
+        var catalog = TableCatalog.Of(client);
+        // TiKV needs a timestamp for each get.
+        if (client.Context.IsTikv || catalog.FindForLatestReads(index) is not { } lease)
+            return (false, null);
+        if (await client.GetAsync(key, cancellation).ConfigureAwait(false) is not { } value)
+            return (lease.HoldsNow(client.Context.Time), null);
+
+        var entry = new Pair(key.ToArray(), value);
+        var row = index.ReadCopy(entry, client.Serializer);
+        if (row is null && index.OwnerOf(entry) is { } owner)
+        {
+            var record = await client.GetAsync(index.Table.StoredKeyOf(owner), cancellation).ConfigureAwait(false);
+            row = record is null ? null : index.ReadIfMatching(entry, owner, record, client.Serializer);
+        }
+
+        return (row is not null && lease.HoldsNow(client.Context.Time), row);
+    }
+}
