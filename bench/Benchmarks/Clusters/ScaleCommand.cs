@@ -22,15 +22,20 @@ internal static class ScaleCommand
             Description = "A setting for all nodes; may be repeated",
             HelpName = "KEY=VALUE",
         };
+        var onlyCluster = new Option<bool>("--only-cluster")
+        {
+            Description = "Leave out the single node, the backup and the restore",
+        };
         var command = new Command(
             "scale",
             """
             Measure what a byte and a request cost with a given amount of data
 
             First writes the data to one node by transactions, to show the bytes that reach the disk for each byte.
-            Then starts three nodes with 1.5 GiB each in a temporary directory, which needs five times the size of the data. It loads,
-            overwrites and reads them, restarts a node, replaces one, backs up, and restores into a new cluster. It fails if a row
-            is wrong, or if the checksums of replicas differ. Another process measures gets and timestamps beside each step.
+            Then starts three nodes with 1.5 GiB each in a temporary directory, which needs six times the size of the data. It loads,
+            overwrites and reads them. Beside a writer, it restarts a node, replaces one, and grows to five. It also backs up, and
+            restores into a new cluster. It fails if a row is wrong, or if replicas differ. Another process measures gets and
+            timestamps beside each step.
 
             Example: ./tkv measure scale --megabytes 8000
             """
@@ -39,6 +44,7 @@ internal static class ScaleCommand
             megabytes,
             valueSize,
             settings,
+            onlyCluster,
         };
         command.SetAction(
             async (parsed, cancellation) =>
@@ -53,7 +59,10 @@ internal static class ScaleCommand
                     Add,
                     output.Message,
                     cancellation
-                ).RunAsync();
+                )
+                {
+                    OnlyCluster = parsed.GetValue(onlyCluster),
+                }.RunAsync();
                 output.Table(
                     [
                         "step",

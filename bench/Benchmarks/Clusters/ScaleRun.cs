@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Runtime.InteropServices;
+using System.Security.Cryptography;
 using TiKvActors.Backup;
 using TiKvActors.Client;
 using TiKvActors.Client.Admin;
@@ -43,17 +44,33 @@ internal sealed class ScaleRun(
     private const int KeyBytes = 24;
     private const int Requests = 20_000;
     private const int Callers = 32;
+    private const int SteadyValueBytes = 4000;
+    private const string ChunksMetric = "tikv_store_received_snapshot_chunks_total";
+
+    /// <summary>The stores are even when each has this much of the mean.</summary>
+    private const double EvenShare = 0.8;
 
     /// <summary>A bulk load sorts its rows on the disk, so it gets only this much at a time.</summary>
     private const int BytesPerLoad = 1_000_000_000;
 
     private static readonly TikvClientOptions _options = new() { CallTimeout = TimeSpan.FromMinutes(5) };
 
+    private static readonly TimeSpan _downtime = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(200);
+
     private readonly int _rows = (int)Math.Min(megabytes * 1_000_000L / (KeyBytes + valueBytes), int.MaxValue);
     private readonly HashSet<int> _overwritten = [];
 
+    /// <summary>The keys between the rows that were acknowledged while nodes came and went.</summary>
+    private readonly HashSet<TikvBytes> _steadyKeys = [];
+
     /// <summary>The probe of the cluster that is in use.</summary>
     private ReadProbe? _probe;
+    private PlaygroundOptions? _playground;
+    private HashSet<TikvBytes> _keysInBackup = [];
+
+    /// <summary>Whether to leave out the single node, the backup and the restore.</summary>
+    public bool OnlyCluster { get; init; }
 
     public async Task RunAsync()
     {
@@ -62,44 +79,35 @@ internal sealed class ScaleRun(
         try
         {
             using var backups = BackupLocation.Open(Path.Combine(directory.FullName, "backups"));
-            await UseClusterAsync(data, nodes: 1, async (cluster, client) =>
-            {
-                await BulkStepAsync(cluster, "insert JSON (one node)", () => PutDocumentsAsync(client, _rows));
-                await StepAsync(cluster, "overwrite a third", megabytes / 3.0, "MB", () =>
-                    PutDocumentsAsync(client, _rows / 3)
-                );
-            });
+            if (!OnlyCluster)
+                await UseClusterAsync(data, nodes: 1, WriteDocumentsAsync);
             await UseClusterAsync(data, nodes: 3, async (cluster, client) =>
             {
                 await BulkStepAsync(cluster, "load", () => LoadAsync(client));
                 await OverwriteAndReadAsync(cluster, client);
-                await BulkStepAsync(cluster, "scan and check", () => CheckAllAsync(client));
-                var regions = (await client.Admin.Regions.ListAsync(cancellation)).Count;
-                var files = Directory.GetFiles(Path.Combine(data, "store-1", "data"), "*.sst").Length;
-                messages($"store 1 has {regions} regions in {files} SST files");
-                await StepAsync(cluster, "restart a node", regions, "region", () => RestartAsync(cluster.Nodes[1]));
+                await ReportStoresAsync(cluster, client);
+                await RestartAsync(cluster, client, cluster.Nodes[1]);
                 await cluster.Nodes[2].KillAsync();
                 Directory.Delete(Path.Combine(data, "store-3"), recursive: true);
                 await StartAsync(cluster.Nodes[3]);
-                await BulkStepAsync(cluster, "replace a node", () => RemoveAsync(client, cluster.Nodes[2]));
-                await BulkStepAsync(cluster, "compare replicas", () => CompareReplicasAsync(cluster));
-                await BulkStepAsync(cluster, "back up", () => client.Backups.CreateAsync(
-                        backups,
-                        new()
-                        {
-                            Kinds = KeyKinds.Transactional,
-                            BytesPerSecond = 0,
-                            Route = TransferRoute.Nodes,
-                        },
-                        cancellation
-                    ));
+                await StepUnderLoadAsync(cluster, client, "replace a node", () =>
+                    RemoveAsync(client, cluster.Nodes[2])
+                );
+                await BulkStepAsync(cluster, "verify", () => VerifyAsync(client));
+                if (!OnlyCluster)
+                    await BulkStepAsync(cluster, "back up", () => BackUpAsync(client, backups));
+                await StepUnderLoadAsync(cluster, client, "grow to five nodes", () => GrowAsync(cluster, client));
+                await BulkStepAsync(cluster, "scan and check", () => CheckAllAsync(client, _steadyKeys));
+                await ReportStoresAsync(cluster, client);
             });
+            if (OnlyCluster)
+                return;
             await UseClusterAsync(data, nodes: 3, async (cluster, client) =>
             {
                 await BulkStepAsync(cluster, "restore", () =>
                     client.Backups.RestoreAsync(backups, new() { Route = TransferRoute.Nodes }, cancellation)
                 );
-                await BulkStepAsync(cluster, "scan and check again", () => CheckAllAsync(client));
+                await BulkStepAsync(cluster, "scan and check again", () => CheckAllAsync(client, _keysInBackup));
             });
         }
         finally
@@ -108,13 +116,15 @@ internal sealed class ScaleRun(
         }
     }
 
-    /// <summary>Runs steps on new nodes. A cluster of three has a fourth one that is not started.</summary>
+    /// <summary>Runs steps on new nodes. A cluster of three has three more that are not started.</summary>
     private async Task UseClusterAsync(string data, int nodes, Func<ProcessCluster, TikvClient, Task> steps)
     {
-        var options = ProcessCluster.Options(data, stores: nodes == 1 ? 1 : nodes + 1, pds: 1) with
+        var options = ProcessCluster.Options(data, stores: nodes == 1 ? 1 : nodes + 3, pds: 1) with
         {
+            HasManagement = true,
             Settings = ["tikv.resources.share=1", .. settings],
         };
+        _playground = options;
         await using var cluster = new ProcessCluster(options, messages);
         try
         {
@@ -132,6 +142,14 @@ internal sealed class ScaleRun(
         }
 
         Directory.Delete(data, recursive: true);
+    }
+
+    private async Task WriteDocumentsAsync(ProcessCluster cluster, TikvClient client)
+    {
+        await BulkStepAsync(cluster, "insert JSON (one node)", () => PutDocumentsAsync(client, _rows));
+        await StepAsync(cluster, "overwrite a third", megabytes / 3.0, "MB", () =>
+            PutDocumentsAsync(client, _rows / 3)
+        );
     }
 
     private async Task LoadAsync(TikvClient client)
@@ -206,16 +224,21 @@ internal sealed class ScaleRun(
             Check(row, KeyOf(row), await snapshot.GetAsync(KeyOf(row), token));
     }
 
-    private async Task CheckAllAsync(TikvClient client)
+    private async Task CheckAllAsync(TikvClient client, HashSet<TikvBytes> steadyKeys)
     {
+        var missing = steadyKeys.ToHashSet();
         using var snapshot = await client.Transactions.SnapshotAsync(cancellationToken: cancellation);
         var row = 0;
         await foreach (var pair in snapshot.ScanAsync(default, default, cancellationToken: cancellation))
         {
-            Check(row, pair.Key, pair.Value);
-            row++;
+            if (pair.Key.Length > KeyBytes)
+                missing.Remove(pair.Key);
+            else
+                Check(row++, pair.Key, pair.Value);
         }
 
+        if (missing.Count > 0)
+            throw new CommandException(ExitCode.Failed, $"{missing.Count} acknowledged writes are missing");
         if (row != _rows)
             throw new CommandException(ExitCode.Failed, $"the cluster has {row} rows instead of {_rows}");
     }
@@ -232,10 +255,62 @@ internal sealed class ScaleRun(
         await node.ClientsServedAsync().WaitAsync(_options.CallTimeout, cancellation);
     }
 
-    private async Task RestartAsync(NodeProcess node)
+    private async Task RestartAsync(ProcessCluster cluster, TikvClient client, NodeProcess node)
     {
-        await node.StopAsync();
-        await StartAsync(node);
+        await StepUnderLoadAsync(cluster, client, $"stop a node for {_downtime.TotalSeconds} s", async () =>
+        {
+            await node.StopAsync();
+            await Task.Delay(_downtime, cancellation);
+            await StartAsync(node);
+            await WaitUntilAsync(async () =>
+                (await RegionsAsync(client)).All(region => region.PendingPeerIds.Count == 0)
+            );
+        });
+        using var http = new HttpClient();
+        var port = PlaygroundAddress.ManagementOf(node.Number, _playground!).Port;
+        var metrics = await http.GetStringAsync($"http://{PlaygroundAddress.Host}:{port}/metrics", cancellation);
+        var chunks = metrics.Split('\n').First(line => line.StartsWith(ChunksMetric, StringComparison.Ordinal));
+        messages($"the restarted node has received {chunks.Split(' ')[1]} chunks of snapshots");
+    }
+
+    private async Task GrowAsync(ProcessCluster cluster, TikvClient client)
+    {
+        await Task.WhenAll(cluster.Nodes.Skip(4).Select(StartAsync));
+        await WaitUntilAsync(async () =>
+        {
+            var sizes = (await StoresAsync(client)).ConvertAll(store => (double)store.RegionsSize);
+            var regions = await RegionsAsync(client);
+            return sizes.Min() >= EvenShare * sizes.Average() && regions.All(region => region.Operator is null);
+        });
+    }
+
+    private async Task<List<Protocol.StoreStatus>> StoresAsync(TikvClient client) =>
+        [
+            .. (await client.Admin.Stores.ListStatusAsync(cancellation)).Where(s =>
+                s.Condition == Protocol.StoreCondition.Up
+            ),
+        ];
+
+    private async Task<IEnumerable<Protocol.RegionStatus>> RegionsAsync(TikvClient client) =>
+        (await client.Admin.Regions.ListAsync(new RegionFilter(), cancellation)).Regions.Select(r => r.Status!);
+
+    private async Task ReportStoresAsync(ProcessCluster cluster, TikvClient client)
+    {
+        var stores = (await StoresAsync(client)).Select(store => $"{store.RegionsSize / 1e6:N0} MB in {store.Regions}");
+        var peak = cluster.ReadUsage().ProcessIds.Max(PeakMemoryOf);
+        messages($"the stores have {string.Join(", ", stores)} regions; the highest memory was {peak / 1e6:N0} MB");
+
+        static long PeakMemoryOf(int id)
+        {
+            using var process = Process.GetProcessById(id);
+            return process.PeakWorkingSet64;
+        }
+    }
+
+    private async Task WaitUntilAsync(Func<Task<bool>> condition)
+    {
+        while (!await condition())
+            await Task.Delay(_pollInterval, cancellation);
     }
 
     private async Task RemoveAsync(TikvClient client, NodeProcess lost)
@@ -245,14 +320,55 @@ internal sealed class ScaleRun(
             .Id;
         await client.Admin.Stores.RemoveAsync(id, cancellationToken: cancellation);
         var onStore = new RegionFilter { StoreId = id, Limit = 1 };
-        while ((await client.Admin.Regions.ListAsync(onStore, cancellation)).Regions.Count > 0)
-            await Task.Delay(TimeSpan.FromMilliseconds(200), cancellation);
+        await WaitUntilAsync(async () =>
+            (await client.Admin.Regions.ListAsync(onStore, cancellation)).Regions.Count == 0
+        );
     }
 
-    private async Task CompareReplicasAsync(ProcessCluster cluster)
+    private async Task VerifyAsync(TikvClient client)
     {
-        if (await cluster.DifferenceOfReplicasAsync(cancellation) is { } difference)
-            throw new CommandException(ExitCode.Failed, difference);
+        foreach (var region in await client.Admin.Regions.ListAsync(cancellation))
+        {
+            var result = await client.Admin.Regions.VerifyAsync(region.Region.Id, cancellation);
+            if (result.Verdict != Protocol.RegionVerification.Types.Verdict.Equal)
+                throw new CommandException(ExitCode.Failed, $"the replicas of a region are not equal: {result}");
+        }
+    }
+
+    private async Task BackUpAsync(TikvClient client, BackupLocation backups)
+    {
+        await client.Backups.CreateAsync(
+            backups,
+            new()
+            {
+                Kinds = KeyKinds.Transactional,
+                BytesPerSecond = 0,
+                Route = TransferRoute.Nodes,
+            },
+            cancellation
+        );
+        _keysInBackup = [.. _steadyKeys];
+    }
+
+    /// <summary>Runs a step while one caller writes new keys between the rows.</summary>
+    private async Task StepUnderLoadAsync(ProcessCluster cluster, TikvClient client, string name, Func<Task> run)
+    {
+        var writer = new SteadyWriter(WriteAsync);
+        var ended = new TaskCompletionSource();
+        var writing = writer.RunAsync(ended.Task);
+        await writer.Begun.WaitAsync(cancellation);
+        await BulkStepAsync(cluster, name, run);
+        ended.SetResult();
+        await writing;
+        messages($"{writer.Acknowledged.Count:N0} writes meanwhile {writer}");
+
+        async Task WriteAsync(byte[] suffix)
+        {
+            byte[] key = [.. KeyOf(Random.Shared.Next(_rows)), .. suffix];
+            var value = RandomNumberGenerator.GetBytes(SteadyValueBytes);
+            await client.Transactions.RunAsync(txn => txn.PutAsync(key, value, cancellation), null, cancellation);
+            _steadyKeys.Add(key);
+        }
     }
 
     private Task BulkStepAsync(ProcessCluster cluster, string name, Func<Task> run) =>

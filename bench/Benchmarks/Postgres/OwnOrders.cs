@@ -14,21 +14,19 @@ internal sealed class OwnOrders : Orders
     private readonly TikvUniqueIndex<Order, string> _byNumber;
     private readonly TikvIndex<Order> _byCustomer;
 
-    public OwnOrders(ITransactionClient transactions, int count)
+    public OwnOrders(ITransactionClient transactions, int count, bool isCovering)
         : base(count)
     {
         _transactions = transactions;
-        _byNumber = _orders.UniqueIndex("number", order => order.Number);
-        _byCustomer = _orders.Index("customer", order => (order.CustomerId, order.Created));
+        _byNumber = _orders.UniqueIndex("number", order => order.Number, isCovering);
+        _byCustomer = _orders.Index("customer", order => (order.CustomerId, order.Created), isCovering);
         _orders.Index("score", order => order.Score);
         _lines.Reference("order", _orders, line => line.OrderId);
     }
 
     public override Task LoadAsync(CancellationToken cancellation) =>
-        Parallel.ForEachAsync(
-            Generate().Chunk(OrdersPerLoad),
-            cancellation,
-            async (orders, token) => await RunAsync(txn => _orders.BatchInsertAsync(txn, orders, token), token)
+        Parallel.ForEachAsync(Generate().Chunk(OrdersPerLoad), cancellation, async (orders, token) =>
+            await RunAsync(txn => _orders.BatchInsertAsync(txn, orders, token), token)
         );
 
     public override Task<Order?> FindAsync(string number, CancellationToken cancellation) =>

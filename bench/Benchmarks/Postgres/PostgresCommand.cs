@@ -36,6 +36,7 @@ internal static class PostgresCommand
             100_000_000
         );
         var marten = new Option<bool>("--marten") { Description = "Run the table workloads on Marten instead of SQL" };
+        var covering = new Option<bool>("--covering") { Description = "Query our table through covering indexes" };
         var postgres = new Option<string>("--postgres")
         {
             Description = "The directory of initdb and pg_ctl (default: on the PATH, or in /usr/lib/postgresql)",
@@ -64,6 +65,7 @@ internal static class PostgresCommand
             warmup,
             records,
             marten,
+            covering,
             postgres,
             alone,
             json,
@@ -82,6 +84,7 @@ internal static class PostgresCommand
                     Warmup = TimeSpan.FromSeconds(parsed.GetValue(warmup)),
                     OrderCount = parsed.GetValue(records),
                     UsesMarten = parsed.GetValue(marten),
+                    IsCovering = parsed.GetValue(covering),
                 };
                 var io = parsed.InvocationConfiguration;
                 var output = new Output(io.Output, io.Error, parsed.GetValue(json));

@@ -33,6 +33,9 @@ internal sealed class PostgresRun
     /// <summary>Whether PostgreSQL gets its orders through Marten, instead of SQL statements.</summary>
     public required bool UsesMarten { get; init; }
 
+    /// <summary>Whether the two indexes that our queries use hold copies of the orders.</summary>
+    public required bool IsCovering { get; init; }
+
     /// <summary>Runs the workloads on new databases.</summary>
     /// <exception cref="CommandException">A database did not start, or an operation failed.</exception>
     public async Task RunAsync(string shape, Action<PostgresRow> done, CancellationToken cancellation)
@@ -72,7 +75,7 @@ internal sealed class PostgresRun
         async Task<Orders> LoadOurOrdersAsync(OwnServers servers)
         {
             var client = await servers.StartAsync(shape, settings: [], cancellation);
-            var orders = new OwnOrders(client.Transactions, OrderCount);
+            var orders = new OwnOrders(client.Transactions, OrderCount, IsCovering);
             await orders.LoadAsync(cancellation);
             return orders;
         }
