@@ -6,8 +6,9 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>
-/// Searches for changes that invalidate a transaction's reads: a put or delete in (startTs, commitTs], or a lock that
-/// may become one. All keys are region keys. Not thread-safe. Dispose it before its snapshot.
+/// Searches for changes that invalidate a transaction's reads: a put or delete after startTs, or a lock that may become
+/// one by commitTs. A change above commitTs counts, too: its one-phase commit may have come first, at a timestamp ahead
+/// of PD's. All keys are region keys. Not thread-safe. Dispose it before its snapshot.
 /// </summary>
 /// <param name="cleared">The region's ranges without values; null if unknown.</param>
 /// <param name="maxKeys">The number of keys in ranges after which the search stops.</param>
@@ -34,7 +35,7 @@ internal sealed class ReadConflictScanner(
         if (_locks.ReadLock(key.Span) is { } found && MayBecomeChange(found))
             return Locked(key, found);
         _writes ??= snapshot.OpenCursor(ColumnFamily.Write, [], []);
-        _writes.Seek(MvccKeys.Versioned(key.Span, commitTs));
+        _writes.Seek(MvccKeys.Versioned(key.Span, ulong.MaxValue));
         return FindChange(_writes, key.Span);
     }
 
@@ -80,7 +81,7 @@ internal sealed class ReadConflictScanner(
                 continue;
             }
 
-            if (VersionSeeker.MoveTo(writes, key, commitTs) && FindChange(writes, key) is { } conflict)
+            if (FindChange(writes, key) is { } conflict)
                 return conflict;
             VersionSeeker.MoveToNextKey(writes, key);
         }
@@ -88,7 +89,7 @@ internal sealed class ReadConflictScanner(
         return null;
     }
 
-    /// <param name="writes">At the key's newest record that is not above the commit, or after the key.</param>
+    /// <param name="writes">At the key's newest record, or after the key.</param>
     private KeyError? FindChange(IRangeCursor writes, ReadOnlySpan<byte> key)
     {
         for (; VersionSeeker.IsAt(writes, key) && MvccKeys.TimestampOf(writes.Key) > startTs; writes.Next())

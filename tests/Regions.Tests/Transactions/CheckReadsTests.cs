@@ -28,18 +28,18 @@ public sealed class CheckReadsTests : IDisposable, IResponder
     [InlineData(WriteKind.Put, 20, false)]
     [InlineData(WriteKind.Put, 21, true)]
     [InlineData(WriteKind.Put, 30, true)]
-    [InlineData(WriteKind.Put, 31, false)]
+    [InlineData(WriteKind.Put, 31, true)]
     [InlineData(WriteKind.Delete, 25, true)]
     [InlineData(WriteKind.Lock, 25, false)]
     [InlineData(WriteKind.Rollback, 25, false)]
-    internal void Only_a_put_or_delete_between_snapshot_and_commit_is_a_change(WriteKind kind, ulong at, bool isChange)
+    internal void Only_a_put_or_delete_after_the_snapshot_is_a_change(WriteKind kind, ulong at, bool isChange)
     {
         _rows.Put("k", 1, 2, "old");
         _rows.Write("k", at, new WriteRecord { Kind = kind, StartTs = 10 });
         // Other records must not hide it.
         _rows.Write("k", 29, new WriteRecord { Kind = WriteKind.Lock, StartTs = 28 });
         for (var later = 40ul; later < 60; later += 2)
-            _rows.Put("k", later, later + 1, "later");
+            _rows.Write("k", later + 1, new WriteRecord { Kind = WriteKind.Lock, StartTs = later });
 
         Assert.Equal(isChange ? at : null, ErrorOfKeyAndRange()?.Conflict.ConflictCommitTs);
     }
