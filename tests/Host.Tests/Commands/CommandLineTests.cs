@@ -1087,19 +1087,19 @@ public class CommandLineTests(SharedPlayground cluster)
     [Fact]
     public async Task Keyspaces_are_created_listed_disabled_and_enabled()
     {
-        Assert.Equal(
-            (0, """{"id":0,"name":"DEFAULT","keys":["raw","transactional"],"state":"enabled"}""" + "\n", ""),
-            await RunAsync("ctl", "keyspace", "list", "--json")
-        );
+        // Other tests have keyspaces in the same cluster.
+        var listed = (await RunAsync("ctl", "keyspace", "list", "--json")).Output.TrimEnd('\n').Split('\n');
+        Assert.Contains("""{"id":0,"name":"DEFAULT","keys":["raw","transactional"],"state":"enabled"}""", listed);
+        var id = $"{listed.Length}";
         var (exitCode, output, error) = await RunAsync("ctl", "keyspace", "create", "shop");
         Assert.Equal((0, ""), (exitCode, error));
         Assert.Matches(
-            @"^ *id +keyspace +keys +state +created *\n *1 +shop +raw, transactional +enabled +20\d\d-\S+ \S+Z",
+            $@"^ *id +keyspace +keys +state +created *\n *{id} +shop +raw, transactional +enabled +20\d\d-\S+ \S+Z",
             output
         );
         var again = await RunAsync("ctl", "keyspace", "create", "shop");
         Assert.Equal((1, ""), (again.ExitCode, again.Output));
-        Assert.EndsWith("keyspace shop already exists, with id 1\n", again.Error, StringComparison.Ordinal);
+        Assert.EndsWith($"keyspace shop already exists, with id {id}\n", again.Error, StringComparison.Ordinal);
         Assert.Contains(
             "letters",
             (await RunAsync("ctl", "keyspace", "create", "a b")).Error,
@@ -1108,7 +1108,7 @@ public class CommandLineTests(SharedPlayground cluster)
         foreach (var kind in new[] { "raw", "txn" })
         {
             Assert.Equal(0, (await RunAsync(kind, "put", "only-in-shop", kind, "--keyspace", "shop")).ExitCode);
-            Assert.Equal((0, kind + "\n", ""), await RunAsync(kind, "get", "only-in-shop", "--keyspace", "1"));
+            Assert.Equal((0, kind + "\n", ""), await RunAsync(kind, "get", "only-in-shop", "--keyspace", id));
             Assert.Equal(3, (await RunAsync(kind, "get", "only-in-shop")).ExitCode);
         }
 
