@@ -91,7 +91,7 @@ public sealed class DamagedSstTests : IDisposable
         for (var i = 0; i < ManyFiles; i++)
             AddFile();
         Assert.Throws<StorageException>(() =>
-            Data.Space.Compact(ByteString.Empty, ByteString.Empty, mustStop: () => false)
+            Data.Space.Compact(ByteString.Empty, ByteString.Empty, long.MaxValue, mustStop: () => false)
         );
         Data.Db.CompactRange((byte[]?)null, null);
         AddFile();

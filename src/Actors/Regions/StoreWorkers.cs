@@ -38,6 +38,10 @@ internal sealed class StoreWorkers : IDisposable
     private readonly RowMemory _rowMemory;
     private readonly IActorRef _slowWorker;
     private readonly IActorRef _measurer;
+
+    /// <summary>Reads whole regions, for which no estimate should wait.</summary>
+    private readonly IActorRef _searcher;
+    private readonly CancellationTokenSource _stopping = new();
     private readonly WorkersByRegion<ApplierInbox> _appliers;
     private readonly WorkersByRegion<IActorRef> _snapshotSources;
     private readonly WorkersByRegion<IActorRef> _logReaders;
@@ -64,10 +68,12 @@ internal sealed class StoreWorkers : IDisposable
         _slowWorker = host.Worker;
         _syncer = host.ActorOf(BlockingIoWorker.Props(), "syncer");
         _measurer = host.ActorOf(BlockingIoWorker.Props(), "measurer");
+        _searcher = host.ActorOf(BlockingIoWorker.Props(), "split-searcher");
+        host.ActorOf(Props.Create(() => new StopSignal(_stopping)), "stop-signal");
         _logReaders = new(Pool("log-reader", _workersOfEachKind, BlockingIoWorker.Props()));
         _fileBuilders = new(Pool("file-builder", _workersOfEachKind, BlockingIoWorker.Props()));
 
-        _hashes = new ReplicaHasher(_engine, keys.ApiVersion, store.Clock);
+        _hashes = new ReplicaHasher(_engine, keys.ApiVersion, store.Clock, _stopping.Token);
         Changes = new ChangeObserver(_engine, settings.Feeds.MemoryBytes);
         var hasher = host.ActorOf(BlockingIoWorker.Props(), "hasher");
         _appliers = new([.. Enumerable.Range(1, settings.Store.Appliers).Select(StartApplier)]);
@@ -188,7 +194,8 @@ internal sealed class StoreWorkers : IDisposable
 
     public void Measure(Region region, RegionLimits? splitAt)
     {
-        _measurer.Tell(new BlockingIoWorker.Run("measuring the region's data", () =>
+        var worker = splitAt is null ? _measurer : _searcher;
+        worker.Tell(new BlockingIoWorker.Run("measuring the region's data", () =>
             {
                 try
                 {
@@ -214,7 +221,7 @@ internal sealed class StoreWorkers : IDisposable
                     []
                 );
             using var snapshot = _engine.NewSnapshot();
-            return SplitKeySearch.Run(snapshot, region, limits, _keys.IsTransactional);
+            return SplitKeySearch.Run(snapshot, region, limits, _keys.IsTransactional, _stopping.Token);
         }
     }
 
@@ -231,6 +238,7 @@ internal sealed class StoreWorkers : IDisposable
         _pointReaders.Dispose();
         _scanReaders.Dispose();
         _hashes.Dispose();
+        _stopping.Dispose();
     }
 
     /// <summary>A node's request joins no batch, because it has another <see cref="ReadTenant"/>.</summary>
@@ -249,5 +257,13 @@ internal sealed class StoreWorkers : IDisposable
         var first = message.Tasks[0];
         var readers = first.Request.IsScan ? _scanReaders : _pointReaders;
         readers.Submit(message, ReadTenant.Of(first.Request.Context, first.Region));
+    }
+
+    /// <summary>Ends the long jobs when the store stops. The store itself has to wait for their workers first.</summary>
+    private sealed class StopSignal(CancellationTokenSource stopping) : UntypedActor
+    {
+        protected override void OnReceive(object message) => Unhandled(message);
+
+        protected override void PostStop() => stopping.Cancel();
     }
 }

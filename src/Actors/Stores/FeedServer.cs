@@ -6,6 +6,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Feeds;
+using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Storage.Data;
 using Action = System.Action;
@@ -50,6 +51,7 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
     private readonly KeyKindClassifier _keys;
     private readonly FeedSettings _settings;
     private readonly IActorRef _lockCleaner;
+    private readonly PeerRouter _peers;
     private readonly FeedHub _hub;
     private bool _isWorkScheduled;
     private bool _isUnblocking;
@@ -60,13 +62,15 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
         ChangeObserver changes,
         FeedStreamTotals totals,
         FeedSettings settings,
-        IActorRef lockCleaner
+        IActorRef lockCleaner,
+        PeerRouter peers
     )
     {
         _store = store;
         _keys = keys;
         _settings = settings;
         _lockCleaner = lockCleaner;
+        _peers = peers;
         _hub = new FeedHub(this, changes, totals, settings);
         var self = Self;
         changes.Announce = () => self.Tell(Signal.Applied);
@@ -100,6 +104,8 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
             _lockCleaner.Tell(new LockCleaner.Unblock(regions));
         _isUnblocking = true;
     }
+
+    void IFeedHost.Shrink(ulong regionId) => _peers.Find(regionId)?.Tell(new PeerMessage.Shrink());
 
     protected override void PostStop() => _hub.Dispose();
 

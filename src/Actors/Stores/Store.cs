@@ -208,7 +208,16 @@ internal sealed class Store(
             LocksName
         );
         var feeds = _host.ActorOf(
-            () => new FeedServer(store, keys, _peers.Workers.Changes, feedTotals, settings.Feeds, _lockCleaner),
+            () =>
+                new FeedServer(
+                    store,
+                    keys,
+                    _peers.Workers.Changes,
+                    feedTotals,
+                    settings.Feeds,
+                    _lockCleaner,
+                    _peers.Router
+                ),
             "tikv.internal.dispatchers.feeds",
             FeedsName
         );

@@ -29,6 +29,9 @@ internal sealed class CatchUpScan(
     private byte[] _start = subscription.Start.ToByteArray();
     private byte[] _end = subscription.End.ToByteArray();
 
+    /// <summary>The number of versions that the scan has passed because they are older than the checkpoint.</summary>
+    public long SkippedVersions { get; private set; }
+
     /// <summary>Passes the rows of the next slice to <paramref name="emit"/>, which returns their size.</summary>
     /// <returns>False if the scan has ended.</returns>
     public bool ReadSlice(Func<Row, int> emit, long unixMilliseconds)
@@ -53,6 +56,8 @@ internal sealed class CatchUpScan(
             var commitTs = MvccKeys.TimestampOf(cursor.Key);
             if (_ingested.Contains(commitTs) || subscription.Wants(commitTs))
                 bytes += ReadVersion(cursor, commitTs, reader, emit);
+            else
+                SkippedVersions++;
             records++;
             if (records < settings.SliceRecords && bytes < settings.BatchBytes)
                 continue;

@@ -277,6 +277,8 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
         if (!subscription.HasBegun && Begin(subscription) is { } error)
             return error;
         subscription.ReadSlice(host.Clock.UnixMilliseconds);
+        if (subscription.IsOutrun)
+            host.Shrink(subscription.Id.RegionId);
         return null;
     }
 

@@ -28,4 +28,7 @@ internal interface IFeedHost
     /// Resolves the expired locks in these regions, and passes their oldest ones to <see cref="FeedHub.NameBlocker"/>.
     /// </summary>
     void Unblock(IReadOnlyList<Region> regions);
+
+    /// <summary>Asks for a split of a region that takes too long to scan for changes.</summary>
+    void Shrink(ulong regionId);
 }

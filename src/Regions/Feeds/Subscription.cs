@@ -22,6 +22,9 @@ internal sealed class Subscription(
 {
     private const int BytesPerWeight = 512;
 
+    /// <summary>A scan needs about a second for this many.</summary>
+    private const int ManyVersions = 1_000_000;
+
     private CatchUpScan? _scan;
 
     /// <summary>The rows that arrived during the scan. Null if there were too many.</summary>
@@ -67,6 +70,12 @@ internal sealed class Subscription(
     public bool IsLive => HasBegun && _scan is null && !HasEnded;
 
     public bool HasEnded { get; private set; }
+
+    /// <summary>
+    /// True if the subscription has ended because too much was written while its scan passed old versions. The next one
+    /// would end the same way.
+    /// </summary>
+    public bool IsOutrun { get; private set; }
 
     public bool Wants(ulong commitTs) =>
         commitTs > request.CheckpointTs && (Options.UntilTs == 0 || commitTs <= Options.UntilTs);
@@ -140,6 +149,7 @@ internal sealed class Subscription(
 
     private void GoLive()
     {
+        IsOutrun = _held is null && _scan?.SkippedVersions >= ManyVersions;
         var held = EndScan();
         window.Add(this, new Row { Type = Event.Types.LogType.Initialized });
         // The client gets the timestamp that the scan covers, so that a later subscription can resume from there.

@@ -49,6 +49,9 @@ internal static class PeerMessage
         public static readonly CheckLog Instance = new();
     }
 
+    /// <summary>Asks a leader to halve its region, because a feed cannot catch up with it.</summary>
+    public sealed record Shrink;
+
     /// <summary>Asks a leader to estimate its size again if that is due. The peer sends this to itself.</summary>
     public sealed class CheckSize
     {

@@ -110,7 +110,7 @@ internal sealed class SpaceReclaimer(
             if (bytes < CompactionPlanner.ChunkBytes && !range.End.IsEmpty)
                 continue;
             var from = start;
-            steps.Add(() => Rewrite(data, mustStop => Space.Compact(from, range.End, mustStop)));
+            steps.Add(() => CompactData(from, range.End));
             start = range.End;
             bytes = 0;
         }
@@ -201,7 +201,7 @@ internal sealed class SpaceReclaimer(
         var before = SizeOf(files);
         // This has an effect only if the compaction fails.
         chunk.ForEach(range => range.RetryRound = _round + RoundsBeforeRetry);
-        Rewrite(files, mustStop => Space.Compact(start, end, mustStop));
+        CompactData(start, end);
         foreach (var range in chunk)
         {
             range.Compacted();
@@ -216,6 +216,10 @@ internal sealed class SpaceReclaimer(
             SizeOf(files)
         );
     }
+
+    /// <summary>A single region can be far larger than a chunk, so it is compacted in steps.</summary>
+    private void CompactData(ByteString start, ByteString end) =>
+        Rewrite(engines.Data.Files, mustStop => Space.Compact(start, end, 2 * CompactionPlanner.ChunkBytes, mustStop));
 
     private void Save(SpaceRange range)
     {

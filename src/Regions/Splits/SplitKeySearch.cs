@@ -32,7 +32,8 @@ internal static class SplitKeySearch
         IDataSnapshot snapshot,
         Region region,
         RegionLimits limits,
-        Func<ReadOnlySpan<byte>, bool> isTransactional
+        Func<ReadOnlySpan<byte>, bool> isTransactional,
+        CancellationToken cancellationToken = default
     )
     {
         // A row weighs at least as much as rows do if both limits are reached together. So one number is enough to
@@ -46,6 +47,7 @@ internal static class SplitKeySearch
         using var rows = new RowsInOrder(snapshot, region);
         while (weight / MaxSizesRead < limits.Bytes && rows.MoveNext())
         {
+            cancellationToken.ThrowIfCancellationRequested();
             var key = isTransactional(rows.Key) ? rows.KeyWithoutTimestamp : rows.Key;
             if (!key.SequenceEqual(previous.WrittenSpan))
             {

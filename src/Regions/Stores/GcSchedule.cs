@@ -149,7 +149,8 @@ internal sealed class GcSchedule(
             if (garbage == 0 || !(isDue || MayBeLarge(leadership.RegionId, garbage)))
                 continue;
             // Garbage that only may be large is no reason to throttle writers.
-            backlog += isDue ? Math.Min(garbage, rows) : 0;
+            var removed = (long)(_walks.GetValueOrDefault(leadership.RegionId)?.Removed ?? 0);
+            backlog += isDue ? Math.Clamp(garbage - removed, 0, rows) : 0;
             if (!_walks.ContainsKey(leadership.RegionId))
                 _due.Enqueue(leadership.RegionId, stats.OldestTs);
         }

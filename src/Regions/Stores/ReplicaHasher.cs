@@ -17,7 +17,12 @@ namespace TiKvActors.Regions.Stores;
 /// them. Thread-safe. See "Verifying replicas" in docs/internals/architecture.md. Compare TiKV's
 /// components/raftstore/src/store/worker/consistency_check.rs.
 /// </summary>
-internal sealed class ReplicaHasher(IDataEngine engine, APIVersion mode, MonotonicClock clock) : IDisposable
+internal sealed class ReplicaHasher(
+    IDataEngine engine,
+    APIVersion mode,
+    MonotonicClock clock,
+    CancellationToken cancellationToken = default
+) : IDisposable
 {
     /// <summary>
     /// The maximum number of replicas that wait to be hashed. Each keeps write buffers and SST files alive.
@@ -126,6 +131,7 @@ internal sealed class ReplicaHasher(IDataEngine engine, APIVersion mode, Monoton
         {
             for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
             {
+                cancellationToken.ThrowIfCancellationRequested();
                 var key = cursor.Key;
                 var value = cursor.Value;
                 if (expiry.Drops(key, value))

@@ -118,12 +118,31 @@ internal sealed class SstGarbageScanner(DataEngine engine, ExpiryFilter filter)
                 and var oldest
         && (ulong)oldest < sequence;
 
-    /// <summary>Compacts the rows of regions in a range.</summary>
+    /// <summary>Compacts the rows of regions in a range, in steps that each need free space only for their rows.</summary>
+    /// <param name="stepBytes">The size of the live rows in a step.</param>
     /// <inheritdoc cref="EngineFiles.Compact"/>
-    public bool Compact(ByteString start, ByteString end, Func<bool> mustStop) =>
-        ColumnFamilies.OfData.All(family =>
-            Compact(family, Keys.Data(family, start.Span), Keys.DataRangeEnd(family, end.Span), mustStop)
-        );
+    public bool Compact(ByteString start, ByteString end, long stepBytes, Func<bool> mustStop)
+    {
+        foreach (var family in ColumnFamilies.OfData)
+        {
+            for (var from = start; from is not null; )
+            {
+                var next = FindEndOfStep(family, from, end, stepBytes);
+                if (
+                    !Compact(
+                        family,
+                        Keys.Data(family, from.Span),
+                        Keys.DataRangeEnd(family, (next ?? end).Span),
+                        mustStop
+                    )
+                )
+                    return false;
+                from = next;
+            }
+        }
+
+        return true;
+    }
 
     /// <summary>Compacts the store's local keys: the states of the regions, and the meta group's rows.</summary>
     /// <inheritdoc cref="EngineFiles.Compact"/>
@@ -150,6 +169,19 @@ internal sealed class SstGarbageScanner(DataEngine engine, ExpiryFilter filter)
                 _deleted = [new DeletedRange(ByteString.Empty, ByteString.Empty, _deleted.Sum(r => r.Bytes))];
             _deleted.Add(range);
         }
+    }
+
+    /// <returns>Null if the rest of the range fits into one step.</returns>
+    private ByteString? FindEndOfStep(ColumnFamily family, ByteString start, ByteString end, long stepBytes)
+    {
+        if (SizeOf(family, start, end, SizeApproximationFlags.IncludeFiles) <= stepBytes)
+            return null;
+        using var snapshot = engine.NewSnapshot();
+        using var cursor = snapshot.OpenCursor(family, start.Span, end.Span, fillCache: false);
+        var bytes = 0L;
+        for (cursor.SeekToFirst(); cursor.Valid && bytes < stepBytes; cursor.Next())
+            bytes += cursor.Key.Length + cursor.Value.Length;
+        return cursor.Valid ? ByteString.CopyFrom(cursor.Key) : null;
     }
 
     private bool Compact(ColumnFamily family, byte[] start, byte[] end, Func<bool> mustStop) =>

@@ -162,7 +162,11 @@ public sealed class DamagedSstTests
 
         // Otherwise RocksDB may compact the files just after the start. It would find the damage first, and the node
         // would reopen the engines in the middle of the requests.
-        Assert.True(node.Tikv.Engines.Data.Space.Compact(ByteString.Empty, ByteString.Empty, mustStop: () => false));
+        Assert.True(
+            node.Tikv.Engines.Data.Space.Compact(ByteString.Empty, ByteString.Empty, long.MaxValue, mustStop: () =>
+                false
+            )
+        );
 
         // RocksDB writes its log to SST files when it is opened.
         await node.StopAsync();

@@ -320,6 +320,26 @@ public sealed class BackupTests(SharedPlayground cluster) : BackupTestBase
     }
 
     [Fact]
+    public async Task Flashback_and_checksum_of_a_large_region_take_several_requests()
+    {
+        var (_, client) = await cluster.CreateKeyspaceAsync();
+        var before = await client.Admin.GetTimestampAsync();
+        await client.Transactions.RunAsync(async transaction =>
+        {
+            for (var i = 0; i < 9000; i++)
+                await transaction.PutAsync($"k{i}", "new");
+        });
+        await client.Backups.FlashbackAsync("k", "l", before);
+        Assert.Equal(0, await client.Transactions.CountAsync(Client.KeyRange.All));
+
+        for (var i = 0; i < 9; i++)
+            await client.Raw.PutAsync($"k{i}", new byte[5_000_000]);
+        var checksum = await client.Raw.ChecksumAsync(default, default);
+        var halves = new[] { await client.Raw.ChecksumAsync("k", "k4"), await client.Raw.ChecksumAsync("k4", "l") };
+        Assert.Equal((9ul, halves[0].Crc64Xor ^ halves[1].Crc64Xor), (checksum.TotalKeys, checksum.Crc64Xor));
+    }
+
+    [Fact]
     public async Task Interrupted_flashback_is_finished_by_repeating_it()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();

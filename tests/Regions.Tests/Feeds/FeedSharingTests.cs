@@ -46,6 +46,8 @@ public sealed class FeedSharingTests : IFeedHost, IDisposable
 
     void IFeedHost.Unblock(IReadOnlyList<Region> regions) { }
 
+    void IFeedHost.Shrink(ulong regionId) { }
+
     public void Dispose()
     {
         _hub.Dispose();

@@ -64,6 +64,17 @@ public sealed class SpaceReclaimerTests : IDisposable, ISpaceReclaimerHost
         _folder.Dispose();
     }
 
+    [Fact]
+    public void Compaction_in_steps_reaches_all_garbage()
+    {
+        Put(0, Rows);
+        _engines.Data.Files.Flush();
+        Delete(Enumerable.Range(0, Rows).Where(number => number % 2 == 0));
+        _engines.Data.Files.Flush();
+        Assert.True(_engines.Data.Space.Compact(ByteString.Empty, ByteString.Empty, AllBytes / 10, () => false));
+        AssertDiskBytes(AllBytes / 2, (AllBytes / 2) + Little);
+    }
+
     [Theory]
     [InlineData("range")]
     [InlineData("rows")]
@@ -228,13 +239,13 @@ public sealed class SpaceReclaimerTests : IDisposable, ISpaceReclaimerHost
     {
         Put(0, 10 * Rows);
         var space = _engines.Data.Space;
-        Assert.False(space.Compact(ByteString.Empty, ByteString.Empty, mustStop: () => true));
+        Assert.False(space.Compact(ByteString.Empty, ByteString.Empty, long.MaxValue, mustStop: () => true));
         Assert.Equal(
             10 * Rows,
             space.SizeScan(ByteString.Empty, ByteString.Empty, expectsCompression: false, default).Live.Rows
         );
         DeleteRange(0, 10 * Rows);
-        Assert.True(space.Compact(ByteString.Empty, ByteString.Empty, mustStop: () => false));
+        Assert.True(space.Compact(ByteString.Empty, ByteString.Empty, long.MaxValue, mustStop: () => false));
         Assert.InRange(_engines.Data.Files.TableBytes, 0, Little);
     }
 

@@ -71,6 +71,8 @@ internal sealed class SimFeeds : IFeedHost
 
     public void Advance(IReadOnlyList<ulong> regionIds) => _store.BeginRound(regionIds);
 
+    public void Shrink(ulong regionId) => throw new InvalidOperationException("no simulated region is that large");
+
     public async void Unblock(IReadOnlyList<Region> regions)
     {
         var caller = new TxnCaller(_store.Cluster, $"store {_store.Id}");

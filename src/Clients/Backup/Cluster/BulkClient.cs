@@ -160,7 +160,12 @@ internal sealed class BulkClient(TikvClient client)
                             var part = range with { Start = start, End = end };
                             var response = await RouterOf(range)
                                 .TryAsync<IRegionResponse>(call, region, () => build(part));
-                            return response is null ? null : end;
+                            return response switch
+                            {
+                                null => null,
+                                FlashbackToVersionResponse { ResumeKey: { IsEmpty: false } resumeKey } => resumeKey,
+                                _ => end,
+                            };
                         }
                     ),
             cancellation

@@ -94,6 +94,7 @@ internal sealed class FlashbackJob(BulkClient cluster, TikvBytes start, TikvByte
                 Version = version,
                 StartTs = startTs,
                 CommitTs = commitTs,
+                MayPause = true,
             };
     }
 

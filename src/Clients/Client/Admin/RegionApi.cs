@@ -179,7 +179,7 @@ internal sealed class RegionApi(ClusterConnection connection, RegionKeyConverter
 
     /// <summary>
     /// Compares a region's replicas: all of them hash their rows at the same entry of the region's log. The region
-    /// keeps serving. PD waits up to 30 s for the hashes, and remembers a difference until the replicas are equal
+    /// keeps serving. PD waits up to 30 s for each 256 MiB, and remembers a difference until the replicas are equal
     /// again.
     /// </summary>
     public async Task<RegionVerification> VerifyAsync(ulong regionId, CancellationToken cancellationToken = default)

@@ -37,28 +37,44 @@ internal sealed partial class RawClient
             var call = await connection
                 .StartAsync(operation, RetrySafety.Read, cancellationToken)
                 .ConfigureAwait(false);
-            await ForEachRegionAsync<RawChecksumResponse>(
-                    call,
-                    start,
-                    end,
-                    (from, to) =>
-                        new RawChecksumRequest
+            Check(RequestLimits.CheckRange(start.Span, end.Span));
+            await Router
+                .WalkAsync(NextCall, Keys.ToRequestStart(start.Span), Keys.ToRequestEnd(end.Span), AddPartAsync)
+                .ConfigureAwait(false);
+            return total;
+
+            // Each part has its own timeout.
+            Call NextCall() =>
+                new(
+                    operation,
+                    RetrySafety.Read,
+                    connection.Environment.Options.CallTimeout,
+                    connection.Environment,
+                    cancellationToken
+                );
+
+            async Task<ByteString?> AddPartAsync(Call step, CachedRegion region, ByteString from, ByteString to)
+            {
+                var part = await Router
+                    .TryAsync<RawChecksumResponse>(step, region, () => new RawChecksumRequest
                         {
                             Algorithm = ChecksumAlgorithm.Crc64Xor,
                             Ranges =
                             {
                                 new Protocol.Kvrpcpb.KeyRange { StartKey = from, EndKey = to },
                             },
-                        },
-                    part =>
-                        total = new RawChecksum(
-                            total.Crc64Xor ^ part.Checksum,
-                            total.TotalKeys + part.TotalKvs,
-                            total.TotalBytes + part.TotalBytes
-                        )
-                )
-                .ConfigureAwait(false);
-            return total;
+                            MayPause = true,
+                        })
+                    .ConfigureAwait(false);
+                if (part is null)
+                    return null;
+                total = new RawChecksum(
+                    total.Crc64Xor ^ part.Checksum,
+                    total.TotalKeys + part.TotalKvs,
+                    total.TotalBytes + part.TotalBytes
+                );
+                return part.ResumeKey.IsEmpty ? to : part.ResumeKey;
+            }
         });
 
     private Task ForEachRegionAsync<TResponse>(

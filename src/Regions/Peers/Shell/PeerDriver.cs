@@ -368,6 +368,9 @@ internal sealed class PeerDriver
             case PeerMessage.CheckSize:
                 _splitChecker.MeasureIfDue();
                 break;
+            case PeerMessage.Shrink:
+                _splitChecker.Shrink();
+                break;
             case PeerMessage.Resolve when _ingestions.HoldsEntries:
                 // The applier would answer without the committed entries that it lacks.
                 break;
@@ -444,6 +447,7 @@ internal sealed class PeerDriver
             case PeerMessage.Decided or PeerMessage.ReadFailed or PeerMessage.LogEntriesRead or PeerMessage.ApplyFailed:
             case PeerMessage.SnapshotMade or PeerMessage.SnapshotDelivered or PeerMessage.SnapshotPullFailed:
             case LogTruncator.DataSynced or MergeJobs.MergeStored or SplitCheckResult or RegionToVerify:
+            case PeerMessage.Shrink:
             case SstIngester.Ingested or PeerMessage.SubmitInternal or PeerMessage.Tick or RaftMessage:
                 // Responses that the installation has made obsolete, and messages that Raft resends.
                 return true;

@@ -53,6 +53,16 @@ internal sealed class SplitChecker(
         MeasureIfDue();
     }
 
+    /// <summary>Splits the region into parts of at most half its size, but not below the smallest split size.</summary>
+    public void Shrink()
+    {
+        if (!context.Config.Split.FollowsPd || !size.IsKnown)
+            return;
+        var smallest = RegionLimits.Smallest;
+        size.SplitAt(new(Math.Max(smallest.Bytes, size.Size.Bytes / 2), Math.Max(smallest.Rows, size.Size.Rows / 2)));
+        MeasureIfDue();
+    }
+
     public void CountRequests(IReadOnlyList<RegionRequest> requests)
     {
         var reads = 0;

@@ -12,8 +12,13 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// a client may retry the request after any of them. Compare TiKV's src/storage/txn/actions/flashback_to_version.rs.
 /// </summary>
 /// <param name="after">The region key that was searched last; null in the first step.</param>
-internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? after = null) : TxnCommand
+/// <param name="searches">The number of searches that this request has made.</param>
+internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? after = null, int searches = 0)
+    : TxnCommand
 {
+    /// <summary>A large region would outlast the client's timeout, and each retry would start again.</summary>
+    private const int SearchesPerRequest = 32;
+
     private const int KeysPerStep = 256;
     private const int KeysScannedPerStep = 10_000;
     private const int BytesPerStep = 1024 * 1024;
@@ -35,6 +40,10 @@ internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? a
                     Error = Protocol.Errors.BelowSafePointError.Describe(request.Version, region.GcSafePoint),
                 }
             );
+        if (request.MayPause && searches == SearchesPerRequest)
+            return new TxnDecision.Respond(
+                new FlashbackToVersionResponse { ResumeKey = KeyRanges.After(RegionKeys.ToTxnKey(after!)) }
+            );
         var (start, end) = RequestKeys.RangeOf(request.StartKey, request.EndKey);
         start = after is null
             ? KeyRanges.MaxStart(start, region.StartKey)
@@ -47,7 +56,7 @@ internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? a
             KeysPerStep,
             KeysScannedPerStep
         );
-        var next = last is null ? null : new Flashback(request, last);
+        var next = last is null ? null : new Flashback(request, last, searches + 1);
         if (keys.Count > 0)
             return new TxnDecision.Next(new Step(request, keys, next));
         return new TxnDecision.Next(next is null ? new End() : next);

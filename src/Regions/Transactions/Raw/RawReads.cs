@@ -242,6 +242,8 @@ internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadlin
 internal sealed class RawChecksumRead(RawChecksumRequest request, TimeSpan deadline, RequestScope scope)
     : RawRead(request, deadline, scope)
 {
+    private const long BytesPerRequest = 32 << 20;
+
     public override bool IsScan => true;
 
     public override Error? CheckKeys(Region region) => CheckStarts(region, request.Ranges, isReverse: false);
@@ -249,6 +251,8 @@ internal sealed class RawChecksumRead(RawChecksumRequest request, TimeSpan deadl
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
         var sum = new RangeChecksum();
+        var maxBytes = request is { MayPause: true, Ranges.Count: 1 } ? BytesPerRequest : long.MaxValue;
+        var resumeKey = ByteString.Empty;
         var skippedBytes = request.WithoutPrefix && Mode == APIVersion.V2 ? KeyspaceKeys.PrefixBytes : 0;
         foreach (var range in request.Ranges)
         {
@@ -263,7 +267,8 @@ internal sealed class RawChecksumRead(RawChecksumRequest request, TimeSpan deadl
                 keyOnly: false,
                 clock
             );
-            scan.Sum(ref sum, skippedBytes);
+            scan.Sum(ref sum, skippedBytes, maxBytes);
+            resumeKey = scan.ResumeKey;
         }
 
         Scope.Respond(
@@ -272,6 +277,7 @@ internal sealed class RawChecksumRead(RawChecksumRequest request, TimeSpan deadl
                 Checksum = sum.Crc64Xor,
                 TotalKvs = sum.TotalKvs,
                 TotalBytes = sum.TotalBytes,
+                ResumeKey = resumeKey,
             }
         );
     }

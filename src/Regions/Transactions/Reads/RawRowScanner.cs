@@ -105,12 +105,21 @@ internal sealed class RawRowScanner(
     }
 
     /// <param name="skippedBytes">The number of bytes at the start of each key that don't count.</param>
-    public void Sum(ref RangeChecksum sum, int skippedBytes)
+    /// <param name="maxBytes">The size of the rows after which the scan is cut short.</param>
+    public void Sum(ref RangeChecksum sum, int skippedBytes, long maxBytes)
     {
         using var cursor = Open();
         var now = clock.UnixMilliseconds;
-        for (; cursor.Valid; Move(cursor))
+        for (var bytes = 0L; cursor.Valid; Move(cursor))
         {
+            if (bytes >= maxBytes)
+            {
+                IsCutShort = true;
+                ResumeKey = RequestKey(cursor.Key);
+                return;
+            }
+
+            bytes += cursor.Key.Length + cursor.Value.Length;
             var value = RawValue.Decode(mode, cursor.Key, cursor.Value);
             if (!value.IsExpiredAt(now))
                 sum.Add(RequestKey(cursor.Key).Span[skippedBytes..], value.UserValue);
