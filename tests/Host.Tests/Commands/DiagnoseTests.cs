@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Playground;
 using TiKvActors.Host.Tests.Bundles;
 using TiKvActors.Protocol;
@@ -41,6 +42,14 @@ public class DiagnoseTests
             stopped,
             Assert.Single(restored.Findings, f => f.Severity > Severity.Note).Problem,
             StringComparison.Ordinal
+        );
+        // A repair makes a leader report early, with the load of only a moment.
+        await Eventually.TrueAsync(
+            async () =>
+                (await tikv.Admin.Regions.ListAsync(new RegionFilter())).Regions.Any(r =>
+                    r.Status is { Operator: null, Statistics: { Millis: >= 1000, ReadRequests: > 0 } }
+                ),
+            "PD knows the load of a whole interval"
         );
         using var top = JsonDocument.Parse((await RunAsync(playground, "top", "--json", "--count", "1")).Output);
         var rates = top
@@ -133,7 +142,7 @@ public class DiagnoseTests
         var checks = json.RootElement.GetProperty("checks").Deserialize<Dictionary<string, string>>()!;
         Assert.Equal(("note", "ok", "ok"), (checks["redundancy"], checks["pd"], checks["settings"]));
         var files = Secrets.Read(file);
-        Assert.Equal(9, files.Count);
+        Assert.Equal(7, files.Count);
         Assert.Contains(files.Values, text => text.Contains("raw_put", StringComparison.Ordinal));
         Secrets.AreAbsentFrom(files);
         Assert.Equal(2, (await RunAsync(playground, "diagnose", "--bundle", file)).ExitCode);
