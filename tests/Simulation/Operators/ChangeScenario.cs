@@ -252,6 +252,10 @@ internal sealed class ChangeScenario(World world)
 
     // ---- checks
 
+    /// <summary>Returns whether a group works now, and would not without the machine.</summary>
+    private static bool Needs(RaftGroup group, Machine machine) =>
+        group.WorksWithout() && !group.WorksWithout(machine.Process!);
+
     private void CheckPdChange(MetaMembersRequest change)
     {
         var removedId = change.Remove?.Id ?? change.Replace?.OldId ?? 0;
@@ -267,7 +271,7 @@ internal sealed class ChangeScenario(World world)
         world.Coverage.Count(change.Join is null ? MemberReplaced : VacancyFilled);
         var machine = Machines.Single(m => m.Address == address);
         World.Check(IsEligible(machine), () => $"PD gives a member to {machine}, which must not get one");
-        World.Check(Cluster.Groups.All(group => group.WorksWithout(machine.Process!)), () =>
+        World.Check(!Cluster.Groups.Any(group => Needs(group, machine)), () =>
             $"PD restarts {address}, which a group needs: {_fleet}"
         );
     }
@@ -325,7 +329,9 @@ internal sealed class ChangeScenario(World world)
         // With fewer than three replicas, a node that has one can never restart safely.
         if (!hasRules && !isIsolated && report.Replication is { Replicas: >= 3, Incomplete: 0 })
         {
-            var idle = Machines.Find(m => IsEligible(m) && MemberOf(m) is null);
+            var idle = Machines.Find(m =>
+                IsEligible(m) && MemberOf(m) is null && !Cluster.Groups.Any(g => Needs(g, m))
+            );
             var lacksMember = voters < needed || Members.Any(m => m.IsRetiring || !IsStaying(m.Address));
             World.Check(idle is null || !lacksMember, () => $"PD needs a member, and ignores {idle}: {_fleet}");
         }
