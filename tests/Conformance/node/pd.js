@@ -437,25 +437,6 @@ test('settings of stores by HTTP', async () => {
   }
 });
 
-test('removal of a store by HTTP', async () => {
-  const path = `store/${(await storeIds())[2]}`;
-  const state = async () => (await show(path)).store.state_name;
-  await fails(400, /Add one first/, 'DELETE', path);
-  await fails(400, /is alive/, 'DELETE', `${path}?force=true`);
-  // Without operators for replicas, the regions stay as they are and the removal doesn't end.
-  await succeeds('POST', 'config', { 'replica-schedule-limit': 0, 'region-schedule-limit': 0, 'max-replicas': 2 });
-  await succeeds('DELETE', path);
-  assert.equal(await state(), 'Offline');
-  const queries = ['?state=0', '?state=1', '?state=2', '?state=0&state=1', '/check?state=Offline', '/check?state=up', '/check?state=Down'];
-  assert.deepEqual(await Promise.all(queries.map(async query => (await show(`stores${query}`)).count)), [2, 1, 0, 3, 1, 2, 0]);
-  assert.ok((await show('regions/check/offline-peer')).count > 0);
-  await fails(400, /only state that can be set is Up/, 'POST', `${path}/state?state=Tombstone`);
-  await succeeds('POST', `${path}/state?state=Up`);
-  assert.equal(await state(), 'Up');
-  await succeeds('POST', 'config', { 'max-replicas': 3, 'replica-schedule-limit': '', 'region-schedule-limit': '' });
-  await until('all regions have three peers', async () => (await show('regions/check/miss-peer')).count === 0);
-});
-
 test('lists of regions by HTTP', async () => {
   const { count } = await show('regions');
   assert.equal((await show(`regions/store/${(await storeIds())[0]}`)).count, count);
@@ -618,6 +599,26 @@ test('the status port of a store', async () => {
     assert.deepEqual(config['pessimistic-txn'], { 'in-memory': true, 'wait-for-lock-timeout': '1s' });
     assert.match((await get(`http://${address}/metrics`))[1], /^tikv_store_open\{/m);
   }
+});
+
+// This comes last, because PD may take the member of the store's node away, which restarts that node.
+test('removal of a store by HTTP', async () => {
+  const path = `store/${(await storeIds())[2]}`;
+  const state = async () => (await show(path)).store.state_name;
+  await fails(400, /Add one first/, 'DELETE', path);
+  await fails(400, /is alive/, 'DELETE', `${path}?force=true`);
+  // Without operators for replicas, the regions stay as they are and the removal doesn't end.
+  await succeeds('POST', 'config', { 'replica-schedule-limit': 0, 'region-schedule-limit': 0, 'max-replicas': 2 });
+  await succeeds('DELETE', path);
+  assert.equal(await state(), 'Offline');
+  const queries = ['?state=0', '?state=1', '?state=2', '?state=0&state=1', '/check?state=Offline', '/check?state=up', '/check?state=Down'];
+  assert.deepEqual(await Promise.all(queries.map(async query => (await show(`stores${query}`)).count)), [2, 1, 0, 3, 1, 2, 0]);
+  assert.ok((await show('regions/check/offline-peer')).count > 0);
+  await fails(400, /only state that can be set is Up/, 'POST', `${path}/state?state=Tombstone`);
+  await succeeds('POST', `${path}/state?state=Up`);
+  assert.equal(await state(), 'Up');
+  await succeeds('POST', 'config', { 'max-replicas': 3, 'replica-schedule-limit': '', 'region-schedule-limit': '' });
+  await until('all regions have three peers', async () => (await show('regions/check/miss-peer')).count === 0);
 });
 
 run(close);
