@@ -171,7 +171,7 @@ public sealed class ImportTests(SharedPlayground cluster) : BackupTestBase
 
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Large_file_is_loaded_into_new_regions_and_written_normally_if_its_range_has_keys()
+    public async Task Large_file_is_loaded_into_one_region_and_written_normally_if_its_range_has_keys()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         var file = WriteFile(
@@ -181,11 +181,10 @@ public sealed class ImportTests(SharedPlayground cluster) : BackupTestBase
 
         var (_, notices) = await cluster.RunAsync(0, "raw", "import", file, "--keyspace", name);
 
-        Assert.Contains("splitting and scattering 2 regions", notices);
-        Assert.DoesNotContain("not all regions", notices);
+        Assert.DoesNotContain("splitting", notices);
         var first = await client.Admin.Regions.GetByKeyAsync("k000");
         var last = await client.Admin.Regions.GetByKeyAsync("k449");
-        Assert.NotEqual(first!.Region.Id, last!.Region.Id);
+        Assert.Equal(first!.Region.Id, last!.Region.Id);
         var loaded = await client.Raw.ChecksumAsync("", "");
         await client.Raw.DeleteRangeAsync("k001", "l");
         Assert.Contains(

@@ -35,18 +35,19 @@ public sealed class BlockingLockTests(SharedPlayground cluster) : BackupTestBase
         var task = new LogBackupRecord
         {
             Spec = new LogBackupSpec { Name = name, KeepMillis = 3_600_000 },
-            Progress = new LogBackupProgress { Checkpoint = await client.Admin.GetTimestampAsync() },
+            Progress = new LogBackupProgress(),
         };
-        await LockAsync(client, name, letsReadersPass: true);
-        var lockedAt = await client.Admin.GetTimestampAsync();
         var checkpoint = 0ul;
         var job = new LogBackupJob(new BulkClient(cluster.Client), Location, task, null, p => checkpoint = p.Checkpoint)
         {
             UnblockInterval = TimeSpan.FromSeconds(1),
         };
         using var stop = new CancellationTokenSource();
-
         var running = job.RunAsync(stop.Token);
+        await Eventually.TrueAsync(() => checkpoint > 0 || running.IsCompleted, "the log has begun");
+
+        await LockAsync(client, name, letsReadersPass: true);
+        var lockedAt = await client.Admin.GetTimestampAsync();
         await Eventually.TrueAsync(() => checkpoint > lockedAt || running.IsCompleted, "the log has passed the lock");
 
         await stop.CancelAsync();

@@ -170,6 +170,7 @@ public sealed class ClusterRestoreTests : BackupTestBase
         await cluster.Client.Imports.LoadAsync(rows.ToAsyncEnumerable(), new() { OnNotice = notices.Add });
 
         Assert.StartsWith("splitting and scattering 5 regions", notices[0]);
+        Assert.DoesNotContain(notices, notice => notice.Contains("not all regions", StringComparison.Ordinal));
     }
 
     private static ByteString Bytes(string text) => ByteString.CopyFromUtf8(text);

@@ -108,16 +108,19 @@ public sealed class FailedJobTests(SharedPlayground cluster) : BackupTestBase
                 Keyspace = name,
                 KeepMillis = 3_600_000,
             },
-            Progress = new LogBackupProgress { Checkpoint = await client.Admin.GetTimestampAsync() },
+            Progress = new LogBackupProgress(),
         };
+        using var full = FullWhen(_ => DataFiles.Length > 0);
+        var begun = new TaskCompletionSource();
+        var job = new LogBackupJob(new BulkClient(client), full, task, null, _ => begun.TrySetResult());
+        var running = job.RunAsync(default);
+        await Task.WhenAny(begun.Task, running);
+        Assert.False(running.IsCompleted);
+
         for (var i = 0; i < mebibytes; i++)
             await CommitAsync(client, ($"k{i}", RandomNumberGenerator.GetHexString(1 << 20)));
-        using var full = FullWhen(_ => DataFiles.Length > 0);
 
-        await Assert.ThrowsAsync<BackupException>(() =>
-            new LogBackupJob(new BulkClient(client), full, task, null, _ => { }).RunAsync(default)
-        );
-
+        await Assert.ThrowsAsync<BackupException>(() => running);
         Assert.Empty(DataFiles);
     }
 

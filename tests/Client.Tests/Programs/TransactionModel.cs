@@ -134,11 +134,12 @@ internal sealed class TransactionModel(
         if (mode.Isolation != TransactionIsolation.Serializable)
             return;
         // Compare values, because a transaction that inserts a key and deletes it again changes nothing.
+        // A later change may share the timestamp of a one-phase commit.
         foreach (var key in _read.Except(Writes.Keys))
         {
             var read = history.ValueAt(key, readTs);
             Assert.True(
-                history.Writes(key, readTs, committed).All(value => value == read),
+                history.Writes(key, readTs, committed - 1).All(value => value == read),
                 $"{name} is committed, although it has read {key}, which had changed"
             );
         }
