@@ -12,6 +12,8 @@ namespace TiKvActors.Stress.Check;
 /// </summary>
 internal sealed class RotaLoad(CallRecorder recorder, Random random, int shifts, Func<string> newId)
 {
+    private const int Desks = 6;
+
     public static string Key(int shift) => string.Create(CultureInfo.InvariantCulture, $"rota-{shift:D4}");
 
     public async Task RunAsync(ITransactionClient client, TransactionIsolation isolation)
@@ -41,6 +43,23 @@ internal sealed class RotaLoad(CallRecorder recorder, Random random, int shifts,
             await HandOverAsync(transaction, began, keys, found, Enumerable.Range(0, rows.Count));
     }
 
+    /// <summary>
+    /// Reads a few desks by their keys, and takes the first. In one region, the reads are validated by a one-phase
+    /// commit. There are few desks, so that a missed conflict soon makes a write skew.
+    /// </summary>
+    public async Task TakeDeskAsync(ITransactionClient client)
+    {
+        var began = HistoryWriter.Now;
+        await using var transaction = await client.BeginAsync(new() { Isolation = TransactionIsolation.Serializable });
+        var keys = Enumerable.Range(0, 3).Select(_ => $"rota/desk-{random.Next(Desks)}").Distinct().ToList();
+        var values = await transaction.BatchGetAsync([.. keys.Select(key => (TikvBytes)key)]);
+        var written = new string?[keys.Count];
+        written[0] = newId();
+        await transaction.PutAsync(keys[0], written[0]!);
+        var found = values.Select(value => value is null ? null : Encoding.ASCII.GetString(value)).ToList();
+        await CommitAsync(transaction, began, keys, found, written);
+    }
+
     /// <param name="changed">The positions of the shifts that get a new version.</param>
     private async Task HandOverAsync(
         ITransaction transaction,
@@ -59,6 +78,17 @@ internal sealed class RotaLoad(CallRecorder recorder, Random random, int shifts,
             await transaction.InsertAsync($"{keys[i]}/{written[i]}", "");
         }
 
+        await CommitAsync(transaction, began, keys, found, written);
+    }
+
+    private async Task CommitAsync(
+        ITransaction transaction,
+        long began,
+        List<string> keys,
+        List<string?> found,
+        string?[] written
+    )
+    {
         void Describe(Utf8JsonWriter json)
         {
             json.WriteNumber("began", began);

@@ -51,13 +51,14 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
             while (!stop.IsCancellationRequested)
             {
                 await CheckLoad.TolerateAsync(() =>
-                    random.Next(18) switch
+                    random.Next(21) switch
                     {
                         0 => AuditAsync(TimeSpan.Zero),
                         1 => AuditAsync(TimeSpan.FromMilliseconds(random.Next(1, 5_000))),
                         < 6 => rota.RunAsync(client, TransactionIsolation.Serializable),
                         6 => rota.ClaimAsync(client),
-                        < 12 => TransferAsync(),
+                        < 10 => rota.TakeDeskAsync(client),
+                        < 15 => TransferAsync(),
                         _ => GetAsync(),
                     }
                 );
@@ -116,11 +117,9 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
                 .ToArray();
             var isPessimistic = random.Next(2) == 0;
             var isLocked = isPessimistic || random.Next(3) == 0;
-            var isSerializable = !isLocked && random.Next(2) == 0;
-            var isolation = isSerializable ? TransactionIsolation.Serializable : TransactionIsolation.Snapshot;
             var began = HistoryWriter.Now;
             await using var transaction = await client.BeginAsync(
-                new TransactionOptions { Pessimistic = isPessimistic, Isolation = isolation }
+                new TransactionOptions { Pessimistic = isPessimistic }
             );
             var found = isLocked ? await transaction.LockAsync(accounts) : await transaction.BatchGetAsync(accounts);
 
@@ -143,7 +142,6 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
             {
                 json.WriteNumber("began", began);
                 json.WriteBoolean("locked", isLocked);
-                json.WriteBoolean("serializable", isSerializable);
                 HistoryWriter.WriteTexts(json, "keys", accounts.Select(k => k.ToArray()));
                 HistoryWriter.WriteTexts(json, "values", found);
                 HistoryWriter.WriteTexts(json, "written", written);
