@@ -97,12 +97,9 @@ internal sealed class PdState
     )
     {
         _config = config;
-        _splits = new SplitPolicy(config);
-        _cluster = new ClusterInfo(
-            config.InitialStores,
-            ClusterInitialization.ModeOf(config),
-            config.ClientUrl,
-            _splits
+        _splits = new SplitPolicy(config.SplitLimits, config.ChoosesSplitSize);
+        _cluster = new ClusterInfo(config.InitialStores, ClusterInitialization.ModeOf(config), config.ClientUrl, () =>
+            _splits.Limits
         );
         _incarnations = new PdIncarnations(self, config.Address);
         Timeline = new TimelineTable(_incarnations);

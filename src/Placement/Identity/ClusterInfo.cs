@@ -1,4 +1,3 @@
-using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -12,7 +11,13 @@ namespace TiKvActors.Placement.Identity;
 /// </summary>
 /// <param name="initialMode">The API mode that the cluster gets when it is bootstrapped.</param>
 /// <param name="clientUrl">The URL of this node's PD client port; empty if it has none.</param>
-internal sealed class ClusterInfo(int initialStores, APIVersion initialMode, string clientUrl, SplitPolicy splits)
+/// <param name="readSplitLimits">Returns the size at which regions are split now, for clients that load data.</param>
+internal sealed class ClusterInfo(
+    int initialStores,
+    APIVersion initialMode,
+    string clientUrl,
+    Func<RegionLimits> readSplitLimits
+)
 {
     /// <summary>The event that bootstrapped the cluster; null before that.</summary>
     public ClusterIdentityDecided? Identity { get; set; }
@@ -53,8 +58,9 @@ internal sealed class ClusterInfo(int initialStores, APIVersion initialMode, str
         response.Bootstrapped = IsBootstrapped;
         response.KeyKind = KeyKind;
         response.LeaderUrl = clientUrl;
-        response.SplitBytes = splits.Limits.Bytes;
-        response.SplitRows = splits.Limits.Rows;
+        var limits = readSplitLimits();
+        response.SplitBytes = limits.Bytes;
+        response.SplitRows = limits.Rows;
     }
 
     internal void GetBootstrapped(IsBootstrappedRequest request, PdCall<IsBootstrappedResponse> call)

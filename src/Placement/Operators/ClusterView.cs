@@ -1,5 +1,4 @@
 using Google.Protobuf;
-using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Rules;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol.Metapb;

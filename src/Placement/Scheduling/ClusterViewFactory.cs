@@ -1,4 +1,3 @@
-using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Rules;
 using TiKvActors.Placement.Settings;

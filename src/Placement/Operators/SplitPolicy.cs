@@ -1,17 +1,18 @@
 using System.Numerics;
-using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 
-namespace TiKvActors.Placement.Checkers;
+namespace TiKvActors.Placement.Operators;
 
 /// <summary>
 /// Decides which regions are split before they have reached the stores' own limits. A transaction within one region
 /// commits in one phase, so a region stays whole until its data or its load has to be spread over more stores. Not
 /// durable. Compare the phases of YugabyteDB's automatic tablet splitting.
 /// </summary>
-internal sealed class SplitPolicy(PdConfig config)
+/// <param name="storeLimits">The size at which stores split a region by themselves.</param>
+/// <param name="choosesSize">False if an operator has set that size.</param>
+internal sealed class SplitPolicy(RegionLimits storeLimits, bool choosesSize)
 {
     /// <summary>With this many full regions on each store, the stores differ by at most an eighth.</summary>
     private const int RegionsPerStore = 8;
@@ -28,14 +29,14 @@ internal sealed class SplitPolicy(PdConfig config)
     /// <summary>A split can't be undone. Stores seem small to a new PD until their leaders have reported.</summary>
     private static readonly TimeSpan _confirmationTime = TimeSpan.FromSeconds(30);
 
+    private readonly RegionLimits _storeLimits = storeLimits;
     private TimeSpan _confirmedAt;
 
     /// <summary>The size at which regions are split now.</summary>
-    public RegionLimits Limits { get; private set; } = config.SplitLimits;
+    public RegionLimits Limits { get; private set; } = storeLimits;
 
     /// <summary>The lowest <see cref="Limits"/> that the cluster can get. Merges stay below them.</summary>
-    public RegionLimits LowestLimits { get; } =
-        config.ChoosesSplitSize ? config.SplitLimits.AtMost(RegionLimits.Smallest) : config.SplitLimits;
+    public RegionLimits LowestLimits { get; } = choosesSize ? storeLimits.AtMost(RegionLimits.Smallest) : storeLimits;
 
     /// <summary>TiDB divides scans, statistics and index builds by regions, so it needs small ones.</summary>
     public bool HasTidb { get; set; }
@@ -43,11 +44,11 @@ internal sealed class SplitPolicy(PdConfig config)
     /// <summary>Derives <see cref="Limits"/> from the stores and their data.</summary>
     public void Update(ClusterView view, uint clusterVersion)
     {
-        if (!config.ChoosesSplitSize)
+        if (!choosesSize)
             return;
         // After a downgrade, a store would stop the writes of a large region until it has split it.
         var mayGrow = clusterVersion >= ClusterVersions.Second && !HasTidb;
-        var limits = mayGrow ? RegionLimits.Of(ChooseBytes(view)).AtMost(config.SplitLimits) : LowestLimits;
+        var limits = mayGrow ? RegionLimits.Of(ChooseBytes(view)).AtMost(_storeLimits) : LowestLimits;
         if (limits.Bytes < Limits.Bytes)
             _confirmedAt = view.Now + _confirmationTime;
         Limits = limits;
@@ -91,7 +92,7 @@ internal sealed class SplitPolicy(PdConfig config)
         );
 
     private bool Exceeds(TrackedRegion info, ClusterView view, ulong times) =>
-        Limits != config.SplitLimits
+        Limits != _storeLimits
         && info.IsSizeKnown
         && Limits.AreReachedBy(
             (long)(info.Statistics.ApproximateSize / times),
