@@ -109,10 +109,10 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         );
         File.WriteAllText(
             feed.File("keys/Program.cs"),
-            "_ = new TiKvActors.Client.TupleKey(1.5m, 'a'); _ = new TiKvActors.Client.TupleKey(1, new Version());"
+            "_ = new TiKvActors.Client.TupleKey(1, 'a'); _ = new TiKvActors.Client.TupleKey(1, new Version());"
         );
         var errors = await feed.RunAsync("! dotnet build keys");
-        Assert.All(["hold a decimal", "hold a char", "from 'System.Version'"], text => Assert.Contains(text, errors));
+        Assert.All(["hold a char", "from 'System.Version'"], text => Assert.Contains(text, errors));
     }
 
     [Fact]

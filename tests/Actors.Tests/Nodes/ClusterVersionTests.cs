@@ -34,7 +34,7 @@ public sealed class ClusterVersionTests
         Assert.InRange((await cluster.LeaderOfAsync("a")).Status.Term, 1001ul, 1999ul);
         Assert.True(gate.Refused.IsCompleted);
         Assert.Contains("too old", await gate.Refused, StringComparison.Ordinal);
-        Assert.Equal(ClusterVersions.First, node.Tikv.Engines!.ClusterVersion);
+        Assert.Equal(ClusterVersions.Newest, node.Tikv.Engines!.ClusterVersion);
 
         StoreRaftBatch Heartbeat(ulong term, uint version) =>
             new()

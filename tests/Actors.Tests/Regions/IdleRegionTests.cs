@@ -57,14 +57,17 @@ public sealed class IdleRegionTests
     {
         await using var cluster = await TestCluster.StartAsync();
         await cluster.Client.PutAsync("a", "1");
+        // On node 1, the peer of PD's own group could be the first to read.
+        await cluster.MoveLeadershipAsync("a", cluster.Node(2));
         await AllIdleAsync(cluster, regions: 1);
         var hung = await cluster.LeaderOfAsync("a");
         var others = cluster.Nodes.Where(n => n != hung.Node).ToList();
         Task late;
 
-        using (new Hold(hung.Node.Tikv.FailPoints, RegionFailPoints.BeforeRead))
+        using (var hold = new Hold(hung.Node.Tikv.FailPoints, RegionFailPoints.BeforeRead))
         {
             late = cluster.Client.AskLeaderAsync(hung, new RawGetRequest { Key = TestClient.Key("a") });
+            await hold.Reached;
             await Eventually.TrueAsync(() => others.Any(n => n.Tikv.Counters.Leaders == 1), "another store leads");
         }
 

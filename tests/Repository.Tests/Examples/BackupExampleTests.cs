@@ -65,7 +65,10 @@ public sealed class BackupExampleTests : IAsyncLifetime
         Assert.Equal("Ada", await GetAsync("user:1"));
 
         await File.WriteAllTextAsync(_shell.FileOf("users.csv"), "id\n2\n");
+        var orders = new TikvTable<Order, long>("order", order => order.Id);
+        await client.Transactions.RunAsync(transaction => orders.PutAsync(transaction, new Order(7)));
         await _shell.RunAsync(Page.Read("docs/operating/import.md").Lines);
+        Assert.Equal(["""{"id":7}"""], await File.ReadAllLinesAsync(_shell.FileOf("orders.jsonl")));
         Assert.Equal(
             ["""{"key":"user:1","valueText":"Ada"}""", """{"key":"user:2","value":{"id":"2"}}"""],
             await File.ReadAllLinesAsync(_shell.FileOf("users.jsonl"))
@@ -146,4 +149,6 @@ public sealed class BackupExampleTests : IAsyncLifetime
 
     private Task<string?> GetAsync(string key) =>
         _cluster.Client.Transactions.RunAsync(read => read.GetStringAsync(key));
+
+    private sealed record Order(long Id);
 }
