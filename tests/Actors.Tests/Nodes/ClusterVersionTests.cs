@@ -22,6 +22,7 @@ public sealed class ClusterVersionTests
         var services = node.Tikv.Store!;
         var gate = ClusterVersionGate.Get(node.System);
         var store = cluster.Client.Selection(node, "store");
+        await Eventually.TrueAsync(() => gate.Current == ClusterVersions.Newest, "the node has recorded the version");
 
         // The peer takes the term of a heartbeat, and then elects itself again. The store processes the batches in
         // order.
