@@ -244,6 +244,18 @@ public sealed class StoreEnginesTests : IDisposable
         _store.Reopen();
     }
 
+    [Theory]
+    [InlineData("Unknown error -1", -1)]
+    [InlineData("Required key not available", 126)]
+    public void Locked_directory_is_reported_as_encrypted(string message, int errno)
+    {
+        Needs.Linux("its error numbers");
+        var error = Assert.Throws<StorageException>(() =>
+            DiskErrors.TranslateErrors<int>(_store.Directory, () => throw new IOException(message, errno))
+        );
+        Assert.Contains("encrypted and its key is missing", error.Message);
+    }
+
     [Fact]
     public void Full_disk_is_reported_with_its_free_space()
     {

@@ -8,6 +8,12 @@ internal static class DiskErrors
     /// <summary>The advice for errors that are not damage.</summary>
     public const string Remedy = "Check the disk (space, health, permissions), then start the store again.";
 
+    /// <summary>Linux's ENOKEY.</summary>
+    private const int NoKey = 126;
+
+    /// <summary>What .NET reports for ENOKEY when it opens a file, as for any error that POSIX lacks.</summary>
+    private const int UnnamedError = -1;
+
     /// <summary>
     /// Returns true if files are damaged, or can't be read or written. Other exceptions are bugs or temporary
     /// conditions.
@@ -74,6 +80,11 @@ internal static class DiskErrors
             RocksDbException when IsDamage(e) => new CorruptionException(
                 place,
                 $"{e.Message}. {CorruptionException.Remedy}",
+                e
+            ),
+            IOException { HResult: NoKey or UnnamedError } when OperatingSystem.IsLinux() => new StorageException(
+                $"{place} cannot be opened ({e.Message}), probably because it is encrypted and its key is missing. "
+                    + "Unlock it, for example with fscrypt unlock, then start the store again.",
                 e
             ),
             RocksDbException or IOException or UnauthorizedAccessException => new StorageException(
