@@ -243,11 +243,11 @@ internal sealed class PdState
         On<StorePeersRequest, StorePeersResponse>(_recovery.ReportPeers);
 
         _locations = new LocationMonitor(_cluster, Timeline);
-        _backups = new BackupScheduler(_cluster, _keyspaces, Timeline, _locations);
+        _backups = new BackupScheduler(_cluster, _keyspaces, Timeline, _locations, _versions);
         On<AddBackupScheduleRequest, BackupScheduleResponse>(_backups.Add);
         On<ChangeBackupScheduleRequest, BackupScheduleResponse>(_backups.Update);
         On<ListBackupSchedulesRequest, ListBackupSchedulesResponse>(_backups.List);
-        _logBackups = new LogBackupTable(_cluster, _keyspaces, _safePoints);
+        _logBackups = new LogBackupTable(_cluster, _keyspaces, _safePoints, _versions);
         On<CreateLogBackupRequest, LogBackupResponse>(_logBackups.Create);
         On<ChangeLogBackupRequest, LogBackupResponse>(_logBackups.Update);
         On<ListLogBackupsRequest, ListLogBackupsResponse>(_logBackups.List);

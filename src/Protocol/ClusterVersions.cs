@@ -9,7 +9,10 @@ internal static class ClusterVersions
     /// <summary>The features of the first release. Every cluster has at least this version.</summary>
     public const uint First = 1;
 
-    /// <summary>The features of 1.0.0-rc.2: regions above 256 MiB, and one-phase commits that validate reads.</summary>
+    /// <summary>
+    /// The features of 1.0.0-rc.2: regions above 256 MiB, one-phase commits that validate reads, and PD's backups to
+    /// Azure.
+    /// </summary>
     public const uint Second = 2;
 
     public const uint Oldest = First;

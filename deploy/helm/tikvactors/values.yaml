@@ -42,7 +42,7 @@ stopWaitSeconds: 120
 # A change restarts the pods one by one. Whoever can read the pods can read these settings.
 config: ""
 
-# Further environment variables, such as the credentials for backups to S3. Each is as in a pod: {name: AWS_REGION, value: eu-west-1}.
+# Further environment variables, such as the credentials for backups to S3 or Azure. Each is as in a pod: {name: AWS_REGION, value: eu-west-1}.
 env: []
 
 # Whether each pod needs a machine of its own.

@@ -8,8 +8,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Backup;
 
 /// <summary>
-/// A directory, or a prefix in an S3 bucket, that holds backups by name. Its calls need no cluster. If the storage
-/// fails, they throw a <see cref="BackupException"/>. Thread-safe.
+/// A directory, or a prefix in S3 or Azure Blob Storage, that holds backups by name. Its calls need no cluster. If the
+/// storage fails, they throw a <see cref="BackupException"/>. Thread-safe.
 /// </summary>
 public sealed class BackupLocation : IDisposable
 {
@@ -27,7 +27,8 @@ public sealed class BackupLocation : IDisposable
     /// <param name="location">
     /// A directory, or <c>s3://BUCKET/PREFIX</c> with the optional parameters <c>endpoint=URL</c> and
     /// <c>region=NAME</c>. Credentials come from where the AWS SDK looks for them: the environment, a profile, or the
-    /// machine's role.
+    /// machine's role. Or <c>azure://CONTAINER/PREFIX</c> with the parameters <c>account=NAME</c> and optionally
+    /// <c>endpoint=URL</c>. That uses the variable AZURE_STORAGE_KEY, or else Azure's default credentials.
     /// </param>
     /// <exception cref="InvalidRequestException">The location is malformed, or contains credentials.</exception>
     public static BackupLocation Open(string location)
@@ -35,11 +36,15 @@ public sealed class BackupLocation : IDisposable
         ArgumentNullException.ThrowIfNull(location);
         if (location.StartsWith("s3:", StringComparison.OrdinalIgnoreCase))
             return new BackupLocation(new S3Storage(location), location);
+        if (location.StartsWith("azure:", StringComparison.OrdinalIgnoreCase))
+            return new BackupLocation(new AzureStorage(location), location);
         return
             string.IsNullOrWhiteSpace(location)
             || location.Contains("://", StringComparison.Ordinal)
             || location.Contains('\0')
-            ? throw new InvalidRequestException("a location is a directory, or s3://BUCKET/PREFIX")
+            ? throw new InvalidRequestException(
+                "a location is a directory, s3://BUCKET/PREFIX or azure://CONTAINER/PREFIX?account=NAME"
+            )
             : new BackupLocation(new LocalStorage(Path.GetFullPath(location)), Path.GetFullPath(location));
     }
 

@@ -2,6 +2,7 @@ using Google.Protobuf;
 using TiKvActors.Placement.Identity;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Tables;
+using TiKvActors.Placement.Versions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
@@ -19,7 +20,8 @@ internal sealed class BackupScheduler(
     ClusterInfo cluster,
     KeyspaceTable keyspaces,
     TimelineTable timeline,
-    LocationMonitor locations
+    LocationMonitor locations,
+    ClusterVersionTable versions
 )
 {
     private const int MaxSchedules = 64;
@@ -59,7 +61,9 @@ internal sealed class BackupScheduler(
     public void Add(AddBackupScheduleRequest request, PdCall<BackupScheduleResponse> call)
     {
         var spec = request.Spec;
-        if (BackupValidation.Validate(spec, call.Wall) is { } reason)
+        var reason = BackupValidation.Validate(spec, call.Wall)
+            ?? BackupValidation.CheckVersion(spec.Location, versions.Version);
+        if (reason is not null)
             call.FailInvalid(reason);
         else if (
             spec.Keyspace.Length > 0

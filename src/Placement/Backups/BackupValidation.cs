@@ -46,12 +46,25 @@ internal static partial class BackupValidation
         return ValidateLocation(backup.Location) ?? ValidateKey(backup.KeyFile, backup.KeyVariable);
     }
 
+    /// <summary>Checks that each node to which PD may move can open a valid location.</summary>
+    public static string? CheckVersion(string location, uint clusterVersion) =>
+        IsAzure(location) && clusterVersion < ClusterVersions.Second
+            ? $"a location in Azure needs cluster version {ClusterVersions.Second}: finish the upgrade of all nodes"
+            : null;
+
+    private static bool IsAzure(string location) => location.StartsWith("azure://", StringComparison.Ordinal);
+
     private static string? ValidateLocation(string location)
     {
+        if (IsAzure(location))
+            return AzureUrl().IsMatch(Uri.UnescapeDataString(location))
+                ? null
+                : "the location must be azure://CONTAINER/PREFIX, with no parameters but account=NAME and "
+                    + "endpoint=URL, and without credentials: the PD nodes read those from their environment";
         if (!location.StartsWith("s3://", StringComparison.Ordinal))
             return IsAbsolutePath(location)
                 ? null
-                : "the location must be s3://BUCKET/PREFIX, or the absolute path of a directory";
+                : "the location must be s3://BUCKET/PREFIX, azure://CONTAINER/PREFIX, or a directory's absolute path";
         return S3Url().IsMatch(Uri.UnescapeDataString(location))
             ? null
             : "the location must be s3://BUCKET/PREFIX, with no parameters but endpoint=URL and region=REGION, "
@@ -81,4 +94,9 @@ internal static partial class BackupValidation
 
     [GeneratedRegex(@"^s3://[\w.-]+(/[^?#@&\p{Cc}]*)?(\?((endpoint=https?://[^?#@&\s]+|region=[\w-]+)(&|\z))+)?\z")]
     private static partial Regex S3Url();
+
+    [GeneratedRegex(
+        @"^azure://[a-z0-9-]+(/[^?#@&\p{Cc}]*)?\?((endpoint=https?://[^?#@&\s]+|account=[a-z0-9]+)(&|\z))+\z"
+    )]
+    private static partial Regex AzureUrl();
 }

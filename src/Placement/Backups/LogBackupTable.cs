@@ -2,6 +2,7 @@ using TiKvActors.Placement.Identity;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.SafePoints;
 using TiKvActors.Placement.Tables;
+using TiKvActors.Placement.Versions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
@@ -14,7 +15,12 @@ namespace TiKvActors.Placement.Backups;
 /// Keeps the log backup tasks with their checkpoints and GC barriers, and decides which ones PD's node runs. The next
 /// incarnation of PD resumes them at their checkpoints. Records are replaced, not changed, so responses may share them.
 /// </summary>
-internal sealed class LogBackupTable(ClusterInfo cluster, KeyspaceTable keyspaces, SafePointTable safePoints)
+internal sealed class LogBackupTable(
+    ClusterInfo cluster,
+    KeyspaceTable keyspaces,
+    SafePointTable safePoints,
+    ClusterVersionTable versions
+)
 {
     private const int MaxTasks = 16;
     private const int MaxTextLength = 500;
@@ -56,7 +62,8 @@ internal sealed class LogBackupTable(ClusterInfo cluster, KeyspaceTable keyspace
     public void Create(CreateLogBackupRequest request, PdCall<LogBackupResponse> call)
     {
         var spec = request.Spec;
-        if (BackupValidation.Validate(spec) is { } reason)
+        var reason = BackupValidation.Validate(spec) ?? BackupValidation.CheckVersion(spec.Location, versions.Version);
+        if (reason is not null)
             call.FailInvalid(reason);
         else if (
             cluster.ApiVersion == APIVersion.V1Ttl

@@ -43,6 +43,15 @@ public sealed class LogBackupTableTests
     }
 
     [Fact]
+    public void Location_in_Azure_waits_for_the_cluster_version()
+    {
+        var spec = new LogBackupSpec(_spec) { Name = "azure", Location = "azure://backups/shop?account=ada" };
+        Assert.Contains("needs cluster version 2", Create(spec));
+        spec.Location += "&sig=secret";
+        Assert.Contains("without credentials", Create(spec));
+    }
+
+    [Fact]
     public void Log_backup_holds_garbage_collection_back_until_its_lag_reaches_the_limit()
     {
         var checkpoint = Report(minutesAgo: 50);

@@ -6,7 +6,7 @@ using TiKvActors.Client.Admin;
 namespace TiKvActors.Repository.Tests.Examples;
 
 /// <summary>
-/// Runs the examples of the pages about backups. A directory represents their bucket; SeaweedTests covers S3.
+/// Runs the examples of the pages about backups. A directory represents their bucket; ObjectStoreTests has real ones.
 /// </summary>
 [Trait("Tier", "Full")]
 public sealed class BackupExampleTests : IAsyncLifetime

@@ -12,7 +12,8 @@ public sealed class BackupSchedule
     public required string Cron { get; init; }
 
     /// <summary>
-    /// The absolute path of a directory that all PD nodes share, or <c>s3://BUCKET/PREFIX</c>, without credentials.
+    /// The absolute path of a directory that all PD nodes share, <c>s3://BUCKET/PREFIX</c>, or
+    /// <c>azure://CONTAINER/PREFIX?account=NAME</c>, without credentials.
     /// </summary>
     public required string Location { get; init; }
 

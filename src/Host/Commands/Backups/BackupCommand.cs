@@ -26,7 +26,8 @@ internal sealed class BackupCommand
         WithCommonOptions(
             new Command(
                 "backup",
-                "Back up a cluster to a directory or to S3, and manage backups\n\nExample: tkv backup create ./backups"
+                "Back up a cluster to a directory, S3 or Azure, and manage backups\n\n"
+                    + "Example: tkv backup create ./backups"
             )
             {
                 Create(),

@@ -15,7 +15,9 @@ internal sealed class BackupFlags
     public Argument<string> Location { get; } =
         new("LOCATION")
         {
-            Description = "Where the backups are: a directory, or s3://BUCKET/PREFIX[?endpoint=URL&region=NAME]",
+            Description =
+                "Where the backups are: a directory, s3://BUCKET/PREFIX[?endpoint=URL&region=NAME], "
+                + "or azure://CONTAINER/PREFIX?account=NAME[&endpoint=URL]",
         };
 
     public Argument<string?> Name { get; } =

@@ -68,7 +68,7 @@ internal static class BackupScheduleCommand
             "add",
             "Add a schedule\n\n"
                 + "The node that runs PD takes the backups. "
-                + "So all PD nodes must share the directory, and have S3's credentials and the encryption key. "
+                + "So all PD nodes must share the directory, and have any credentials and the encryption key. "
                 + "Stores that have these, too, write their regions in parallel. "
                 + "Paths must be absolute. Without --keep and --keep-for, all backups are kept.\n\n"
                 + "Example: tkv backup schedule add nightly s3://backups/shop --cron @daily --keep 7"

@@ -48,7 +48,7 @@ internal sealed class LogBackupCommand(CommonOptions common)
             """
             Take a full backup of transactional keys, and then log all their changes
 
-            The node that runs PD writes the log, so every PD node needs the location, any S3 credentials, and the
+            The node that runs PD writes the log, so every PD node needs the location, any credentials, and the
             encryption key. Paths must be absolute.
 
             Example: tkv backup log start s3://backups/shop --keyspace shop

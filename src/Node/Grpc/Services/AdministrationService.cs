@@ -263,7 +263,7 @@ internal sealed class AdministrationService(ActorBridge actors) : Administration
         if (problem is not null)
             throw RpcErrors.Of(
                 StatusCode.InvalidArgument,
-                $"{BackupAttempt.NotShared} ({problem}): use shared storage, such as NFS or S3"
+                $"{BackupAttempt.NotShared} ({problem}): use shared storage, such as NFS, S3 or Azure"
             );
     }
 }

@@ -1,0 +1,207 @@
+using System.Buffers.Text;
+using System.Text.RegularExpressions;
+using System.Web;
+using Azure;
+using Azure.Core;
+using Azure.Identity;
+using Azure.Storage;
+using Azure.Storage.Blobs;
+using Azure.Storage.Blobs.Models;
+using TiKvActors.Client;
+
+namespace TiKvActors.Backup.Locations;
+
+/// <summary>A location in Azure Blob Storage. The SDK finds the credentials, and retries calls.</summary>
+internal sealed partial class AzureStorage : IBackupStorage
+{
+    private const string KeyVariable = "AZURE_STORAGE_KEY";
+
+    /// <summary>All locations share it, because it remembers which source of credentials has worked.</summary>
+    private static readonly Lazy<TokenCredential> _defaultCredential = new(() => new DefaultAzureCredential());
+
+    private readonly Lazy<BlobContainerClient> _container;
+    private readonly string _name;
+    private readonly string _prefix;
+
+    /// <param name="url">azure://CONTAINER/PREFIX?account=NAME&amp;endpoint=URL</param>
+    /// <param name="key">The account's key. Null: that of the environment, if any.</param>
+    /// <exception cref="InvalidRequestException">
+    /// The URL is malformed. The message doesn't quote it, in case it has a secret.
+    /// </exception>
+    public AzureStorage(string url, string? key = null)
+    {
+        if (
+            !Uri.TryCreate(url, UriKind.Absolute, out var uri)
+            || uri is not { Host.Length: > 0, UserInfo: "", Fragment: "", Port: -1 }
+        )
+            throw Malformed();
+        var query = HttpUtility.ParseQueryString(uri.Query);
+        var account = query["account"] ?? "";
+        if (!AccountName().IsMatch(account) || query.AllKeys.Any(name => name is not ("account" or "endpoint")))
+            throw Malformed();
+        var endpoint = query["endpoint"] ?? $"https://{account}.blob.core.windows.net";
+        if (
+            !Uri.TryCreate($"{endpoint.TrimEnd('/')}/{uri.Host}", UriKind.Absolute, out var container)
+            || container is not { Scheme: "http" or "https", UserInfo: "", Query: "", Fragment: "" }
+        )
+            throw new InvalidRequestException("the endpoint of an Azure location is the URL of the account's blobs");
+
+        _name = uri.Host;
+        _prefix = Uri.UnescapeDataString(uri.AbsolutePath).Trim('/') is { Length: > 0 } prefix ? prefix + "/" : "";
+        _container = new(() => Connect(container, account, key ?? Environment.GetEnvironmentVariable(KeyVariable)));
+    }
+
+    /// <summary>The timeout of each step of an attempt on the network.</summary>
+    public TimeSpan AttemptTimeout { get; init; } = TimeSpan.FromSeconds(60);
+
+    /// <summary>The pause after the first failed attempt. Each further one is twice as long.</summary>
+    public TimeSpan FirstPause { get; init; } = TimeSpan.FromMilliseconds(200);
+
+    public bool MayWriteLate => true;
+
+    public string Describe(string path) => $"azure://{_name}/{_prefix}{path}".TrimEnd('/');
+
+    public Task<bool> WriteAsync(
+        string path,
+        ReadOnlyMemory<byte> bytes,
+        bool overwrite,
+        CancellationToken cancellation
+    ) =>
+        CallAsync(
+            "write",
+            path,
+            async () =>
+            {
+                try
+                {
+                    await BlobOf(path).UploadAsync(new BinaryData(bytes), overwrite, cancellation);
+                    return true;
+                }
+                catch (RequestFailedException e) when (e.ErrorCode == BlobErrorCode.BlobAlreadyExists)
+                {
+                    return false;
+                }
+            },
+            cancellation
+        );
+
+    public Task<byte[]?> ReadAsync(string path, CancellationToken cancellation) =>
+        CallAsync(
+            "read",
+            path,
+            async () =>
+            {
+                try
+                {
+                    return (await BlobOf(path).DownloadContentAsync(cancellation)).Value.Content.ToArray();
+                }
+                catch (RequestFailedException e) when (e.ErrorCode == BlobErrorCode.BlobNotFound)
+                {
+                    return null;
+                }
+            },
+            cancellation
+        );
+
+    public async Task<IReadOnlyList<string>> ListFoldersAsync(CancellationToken cancellation) =>
+        [
+            .. (await ListAsync("", cancellation))
+                .Where(item => item.IsPrefix)
+                .Select(item => item.Prefix[_prefix.Length..^1]),
+        ];
+
+    public async Task<IReadOnlyDictionary<string, long>> ListFilesAsync(
+        string folder,
+        CancellationToken cancellation
+    ) =>
+        (await ListAsync(folder + "/", cancellation))
+            .Where(item => item.IsBlob)
+            .ToDictionary(
+                item => item.Blob.Name[(_prefix.Length + folder.Length + 1)..],
+                item => item.Blob.Properties.ContentLength ?? 0
+            );
+
+    public Task DeleteAsync(string path, CancellationToken cancellation) =>
+        CallAsync(
+            "delete",
+            path,
+            () => BlobOf(path).DeleteIfExistsAsync(cancellationToken: cancellation),
+            cancellation
+        );
+
+    /// <summary>All of the SDK's clients share their connections.</summary>
+    public void Dispose() { }
+
+    private static InvalidRequestException Malformed() =>
+        new(
+            "an Azure location is azure://CONTAINER/PREFIX?account=NAME, with at most the further parameter "
+                + $"endpoint=URL. Credentials come from {KeyVariable}, or are Azure's default ones"
+        );
+
+    /// <summary>Omits the details of a response, which may quote the signed request.</summary>
+    private static string Explain(Exception failure) =>
+        failure switch
+        {
+            AggregateException retries => Explain(retries.InnerExceptions[^1]),
+            RequestFailedException { Status: > 0 } e => $"{e.Status} {e.ErrorCode}".TrimEnd(),
+            CredentialUnavailableException =>
+                $"no credentials were found: use a managed identity, run az login, or set {KeyVariable}",
+            OperationCanceledException => "no response in time",
+            _ => failure.Message.Split('\n')[0].Trim(),
+        };
+
+    [GeneratedRegex(@"^[a-z0-9]{3,24}\z")]
+    private static partial Regex AccountName();
+
+    private BlobContainerClient Connect(Uri container, string account, string? key)
+    {
+        var options = new BlobClientOptions
+        {
+            Retry =
+            {
+                MaxRetries = 7,
+                Delay = FirstPause,
+                NetworkTimeout = AttemptTimeout,
+            },
+        };
+        if (string.IsNullOrEmpty(key))
+            return container.Scheme == "https"
+                ? new BlobContainerClient(container, _defaultCredential.Value, options)
+                : throw new AuthenticationFailedException($"an endpoint without https needs {KeyVariable}");
+        return Base64.IsValid(key)
+            ? new BlobContainerClient(container, new StorageSharedKeyCredential(account, key), options)
+            : throw new AuthenticationFailedException($"{KeyVariable} is not an account's key, which is in Base64");
+    }
+
+    private BlobClient BlobOf(string path) => _container.Value.GetBlobClient(_prefix + path);
+
+    private Task<List<BlobHierarchyItem>> ListAsync(string folder, CancellationToken cancellation) =>
+        CallAsync(
+            "list",
+            folder,
+            async () =>
+            {
+                var options = new GetBlobsByHierarchyOptions { Prefix = _prefix + folder, Delimiter = "/" };
+                return await _container.Value.GetBlobsByHierarchyAsync(options, cancellation).ToListAsync(cancellation);
+            },
+            cancellation
+        );
+
+    private async Task<T> CallAsync<T>(string verb, string path, Func<Task<T>> call, CancellationToken cancellation)
+    {
+        try
+        {
+            return await call();
+        }
+        catch (Exception e)
+        {
+            cancellation.ThrowIfCancellationRequested();
+            throw new BackupException($"cannot {verb} {Describe(path)}: {Explain(e)}");
+        }
+        finally
+        {
+            // In a node, this may be a socket's I/O thread, which must not block.
+            await Task.Yield();
+        }
+    }
+}
