@@ -46,11 +46,11 @@ public class ReadmeTests(SharedPlayground cluster)
         var console = new StringWriter { NewLine = "\n" };
         await using var client = new TikvClient(cluster.Endpoint);
         await PatternsExample.RunAsync(client, console);
-        Assert.Equal(
-            "9: pears\n10: figs\nfailed: poison\nworking: send mail\nfailed: poison\nfailed: poison\n",
-            console.ToString()
-        );
+        Assert.Equal("9: pears\n10: figs\n", console.ToString());
     }
+
+    [Fact]
+    public Task Examples_of_jobs_and_expiry_run() => JobsExample.RunAsync(cluster.Endpoint, TextWriter.Null);
 
     [Fact]
     public async Task README_example_of_raw_keys_runs()

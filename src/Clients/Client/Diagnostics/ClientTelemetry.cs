@@ -17,10 +17,10 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
 {
     private const string RetriesTag = "tikv.retries";
 
-    private static readonly ActivitySource _source = new(TikvClient.TelemetryName);
-    private static readonly Meter _meter = new(TikvClient.TelemetryName);
+    public static readonly ActivitySource Source = new(TikvClient.TelemetryName);
+    public static readonly Meter Meter = new(TikvClient.TelemetryName);
 
-    private static readonly Histogram<double> _duration = _meter.CreateHistogram(
+    private static readonly Histogram<double> _duration = Meter.CreateHistogram(
         "db.client.operation.duration",
         "s",
         "The duration of the client's calls, with all their attempts.",
@@ -30,7 +30,7 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
         }
     );
 
-    private static readonly Counter<long> _retries = _meter.CreateCounter<long>(
+    private static readonly Counter<long> _retries = Meter.CreateCounter<long>(
         "tikv.client.retries",
         "{attempt}",
         "The attempts that have failed for a reason that a retry may resolve."
@@ -45,13 +45,13 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
     /// The span of the call that runs; null if it isn't recorded, or if this is work that outlasts its call.
     /// </summary>
     private static Activity? CurrentSpan =>
-        _source.HasListeners()
+        Source.HasListeners()
         && Activity.Current is { IsAllDataRequested: true, IsStopped: false } span
-        && span.Source == _source
+        && span.Source == Source
             ? span
             : null;
 
-    private static bool IsObserved => _source.HasListeners() || _duration.Enabled;
+    private static bool IsObserved => Source.HasListeners() || _duration.Enabled;
 
     /// <summary>
     /// Records the region and the store that the running call asks; a later request replaces them. Makes the call's
@@ -114,8 +114,8 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
             { "server.address", _server.Host },
             { "server.port", _server.Port },
         };
-        using var span = _source.HasListeners()
-            ? _source.StartActivity(ActivityKind.Client, tags: tags, name: $"{operation} {_keyspace}")
+        using var span = Source.HasListeners()
+            ? Source.StartActivity(ActivityKind.Client, tags: tags, name: $"{operation} {_keyspace}")
             : null;
         span?.SetTag(RetriesTag, 0).SetTag("db.operation.batch.size", batchSize > 1 ? batchSize : null);
         var start = options.TimeProvider.GetTimestamp();

@@ -31,11 +31,20 @@ public sealed class JsonTikvSerializer : ITikvSerializer
     public JsonTikvSerializer(JsonSerializerContext context)
         : this(DefaultOptions(context ?? throw new ArgumentNullException(nameof(context)))) { }
 
+    private JsonTikvSerializer(JsonTikvSerializer lenient)
+    {
+        _options = new(lenient._options) { UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow };
+        _options.MakeReadOnly();
+    }
+
     /// <summary>
     /// The serializer with ASP.NET Core's settings, so names are in camel case. It also writes public fields, such as
     /// those of tuples. It needs reflection, so it refuses every type in a trimmed program.
     /// </summary>
     public static JsonTikvSerializer Default { get; } = new(DefaultOptions(context: null));
+
+    /// <summary>This serializer, except that it refuses to read a member that the class lacks.</summary>
+    internal JsonTikvSerializer Strict => field ??= new(this);
 
     /// <inheritdoc/>
     /// <exception cref="NotSupportedException">

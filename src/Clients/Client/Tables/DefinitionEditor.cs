@@ -72,7 +72,15 @@ internal sealed class DefinitionEditor(ITransaction transaction, CancellationTok
     }
 
     public IndexDefinition NewIndex(IndexSchema index, IndexState state) =>
-        new(transaction.StartTimestamp, state, index.Type.Name, index.IsUnique, index.Parent?.Name, index.IsCovering);
+        new(
+            transaction.StartTimestamp,
+            state,
+            index.Type.Name,
+            index.IsUnique,
+            index.Parent?.Name,
+            index.IsCovering,
+            index.IsExpiry
+        );
 
     /// <summary>Changes an index's state, unless another program has done so since it was seen.</summary>
     /// <param name="next">Null removes the index.</param>

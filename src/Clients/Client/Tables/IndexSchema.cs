@@ -46,7 +46,8 @@ internal sealed class IndexSchema(
     string name,
     Type valueType,
     Func<object, IEnumerable<object?>> valuesOf,
-    TableSchema? parent = null
+    TableSchema? parent = null,
+    bool isExpiry = false
 )
 {
     public TableSchema Table => table;
@@ -59,7 +60,10 @@ internal sealed class IndexSchema(
 
     public TupleType Type { get; } = new(valueType, $"index {table.Name}.{name}");
 
-    public TableSection Section { get; } = table.Keys.EntriesOf(name, isReference: parent is not null);
+    public TableSection Section { get; } = table.Keys.EntriesOf(name, spansPartitions: isExpiry || parent is not null);
+
+    /// <summary>Whether its values are the times at which the records expire.</summary>
+    public bool IsExpiry => isExpiry;
 
     public bool IsUnique { get; init; }
 

@@ -39,7 +39,8 @@ internal sealed record IndexDefinition(
     string Type,
     bool IsUnique,
     string? Parent = null,
-    bool IsCovering = false
+    bool IsCovering = false,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool IsExpiry = false
 )
 {
     internal bool AddsEntries => State is IndexState.Building or IndexState.Ready or IndexState.Retiring;
@@ -52,7 +53,8 @@ internal sealed record IndexDefinition(
         Type == index.Type.Name
         && IsUnique == index.IsUnique
         && Parent == index.Parent?.Name
-        && IsCovering == index.IsCovering;
+        && IsCovering == index.IsCovering
+        && IsExpiry == index.IsExpiry;
 }
 
 /// <summary>

@@ -27,6 +27,9 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
     /// <summary>The references whose parent this table is.</summary>
     public List<IndexSchema> Children { get; } = [];
 
+    /// <summary>Replaces the client's serializer, for records that the library itself declares.</summary>
+    public ITikvSerializer? OwnSerializer { get; set; }
+
     public abstract Type RecordType { get; }
 
     public static string CheckName(string name)
@@ -82,6 +85,7 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
     /// <exception cref="InvalidOperationException">The table has migrations, but they can't be applied.</exception>
     public RecordShape? ShapeFor(ITikvSerializer serializer)
     {
+        serializer = OwnSerializer ?? serializer;
         var shape = serializer is JsonTikvSerializer json ? _shapes.GetOrAdd(json, ReadShape) : null;
         if (Codec.Newest > 0 && shape?.KindOf("") != "object")
             throw new InvalidOperationException(
@@ -101,6 +105,7 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
     /// <exception cref="InvalidOperationException">A function depends on something that is not stored.</exception>
     public Row ToRow(object record, ITikvSerializer serializer)
     {
+        serializer = OwnSerializer ?? serializer;
         var given = new Row(KeyOf(record), record, Serialize(record, serializer, out var copy));
         if (given.Key.Decode().Contains(null))
             throw new InvalidRequestException($"the key {given.Key} of table {Name} contains a null");
@@ -125,6 +130,7 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
     /// <exception cref="TableDefinitionException">The program lacks a migration that the record needs.</exception>
     public Row Read(TupleKey key, byte[] value, ITikvSerializer serializer)
     {
+        serializer = OwnSerializer ?? serializer;
         try
         {
             var json = serializer is JsonTikvSerializer ? Codec.Upgrade(value, Codec.Newest, serializer) : value;

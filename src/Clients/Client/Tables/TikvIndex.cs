@@ -130,7 +130,8 @@ public class TikvIndex<T>
             ? [Schema.Table.EncodePartition(partition)]
             : throw new InvalidRequestException($"{Schema} has no partitions: query it without In");
 
-    private KeyRange KeysOf(TupleRange? range) =>
+    /// <summary>Returns the stored keys of the entries in a range.</summary>
+    internal KeyRange KeysOf(TupleRange? range) =>
         (range ?? TupleRange.All).KeysIn(Schema.Section, Schema.Type, Partition);
 
     private IndexJob NewJob(

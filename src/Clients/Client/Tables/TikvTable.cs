@@ -59,6 +59,15 @@ public sealed class TikvTable<T, TKey>
     /// <summary>The table's name.</summary>
     public string Name => _schema.Name;
 
+    /// <summary>Null unless the records expire.</summary>
+    internal TikvIndex<T>? ExpiryIndex { get; private set; }
+
+    /// <inheritdoc cref="TableSchema.OwnSerializer"/>
+    internal ITikvSerializer OwnSerializer
+    {
+        init => _schema.OwnSerializer = value;
+    }
+
     private TableSection Records => _schema.Keys.Records;
 
     /// <summary>Returns a record's primary key.</summary>
@@ -153,6 +162,31 @@ public sealed class TikvTable<T, TKey>
     )
         where TParent : class
         where TParentKey : notnull => DeclareReference(name, parent, parentKeys, onDelete);
+
+    /// <summary>
+    /// Declares when records expire. <see cref="TikvExpiryServices.AddTikvExpiry"/> deletes them afterwards. Until
+    /// then, reads return them. An existing table needs <see cref="TikvIndex{T}.BuildAsync"/>.
+    /// </summary>
+    /// <param name="expires">Returns the time. Null or the type's default: never.</param>
+    /// <returns>The index <c>expiry</c>, by UTC time. It spans all partitions.</returns>
+    /// <exception cref="InvalidOperationException">The table is in use already.</exception>
+    public TikvIndex<T> Expiry(Func<T, DateTimeOffset?> expires)
+    {
+        ArgumentNullException.ThrowIfNull(expires);
+        return Expiry(record => expires(record)?.UtcDateTime);
+    }
+
+    /// <summary>Declares when records expire. A time of unspecified kind counts as UTC.</summary>
+    /// <inheritdoc cref="Expiry(Func{T, DateTimeOffset?})" path="/*[not(self::summary)]"/>
+    public TikvIndex<T> Expiry(Func<T, DateTime?> expires)
+    {
+        ArgumentNullException.ThrowIfNull(expires);
+        // Records that are older than their member have its default, and must not all be deleted.
+        var times = Untyped<DateTime>(record => expires(record) is { Ticks: > 0 } time ? [time] : []);
+        var index = Declare(new IndexSchema(_schema, "expiry", typeof(DateTime), times, isExpiry: true));
+        ExpiryIndex = new(index, partition: []);
+        return ExpiryIndex;
+    }
 
     /// <summary>
     /// Declares how older records become those of the class. The program can run beside older ones, until

@@ -115,6 +115,9 @@ internal sealed class TxnContext
             );
     }
 
+    /// <inheritdoc cref="TikvClient.GetClockAsync"/>
+    public Task<ClusterClock> GetClockAsync(Call call) => _connection.Timeline.GetClockAsync(call);
+
     public async Task<ulong> GcSafePointAsync(Call call) =>
         (await _connection.Pd.AskAsync<GetGCStateResponse>(call, () => new GetGCStateRequest()).ConfigureAwait(false))
             .GcState

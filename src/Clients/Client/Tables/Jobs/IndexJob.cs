@@ -54,7 +54,7 @@ internal sealed class IndexJob(TableJob job, string name)
             if (seen.State is IndexState.Retiring or IndexState.Draining or IndexState.Purging)
                 await job.WaitForOlderLeasesAsync(lease).ConfigureAwait(false);
             if (seen.State == IndexState.Purging)
-                await PurgeAsync(keys.EntriesOf(name, isReference: seen.Parent is not null), seen)
+                await PurgeAsync(keys.EntriesOf(name, spansPartitions: seen.IsExpiry || seen.Parent is not null), seen)
                     .ConfigureAwait(false);
             IndexState? next = seen.State switch
             {

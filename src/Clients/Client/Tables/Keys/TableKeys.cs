@@ -31,9 +31,11 @@ internal sealed class TableKeys
             Start = DefinitionOf(table),
         };
 
-    /// <summary>A reference is in no partition, because a deletion must find the children in all of them.</summary>
-    public TableSection EntriesOf(string index, bool isReference) =>
-        isReference ? new(_shared, $"by:{index}", isPartitioned: false) : new(_table, $"by:{index}", IsPartitioned);
+    /// <param name="spansPartitions">
+    /// True for a reference or an expiry, because a deletion must find its records in all partitions.
+    /// </param>
+    public TableSection EntriesOf(string index, bool spansPartitions) =>
+        spansPartitions ? new(_shared, $"by:{index}", isPartitioned: false) : new(_table, $"by:{index}", IsPartitioned);
 
     /// <summary>Returns the key whose value says where a later call resumes a job.</summary>
     public TupleKey CheckpointOf(string job, ulong id) => _shared.Append("job", job, id);

@@ -1,0 +1,191 @@
+using System.Diagnostics;
+using Microsoft.Extensions.Logging;
+
+namespace TiKvActors.Client.Queues;
+
+/// <summary>What the attempts of one worker share.</summary>
+/// <param name="Handle">Deserializes the job, and calls the application's handler.</param>
+internal sealed record WorkerContext(
+    ITikvClient Client,
+    QueueStore Store,
+    TikvWorkerOptions Options,
+    Func<JobAttempt, CancellationToken, Task> Handle,
+    ILogger Log
+);
+
+/// <summary>Runs the handler of a claimed job, renews its lease meanwhile, and stores the outcome.</summary>
+internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
+{
+    /// <summary>How long a shutdown waits for a cancelled handler, which may be nearly done.</summary>
+    private static readonly TimeSpan _shutdownGrace = TimeSpan.FromSeconds(5);
+
+    /// <summary>Keeps a renewal from conflicting with the completion.</summary>
+    private readonly SemaphoreSlim _writing = new(1);
+
+    private volatile bool _isCompleted;
+    private bool _isLost;
+
+    public JobRecord Job => job;
+
+    private string Queue => worker.Store.Name;
+
+    /// <param name="claimedAt">The <see cref="Stopwatch"/>'s time before the claim began.</param>
+    public async Task RunAsync(long claimedAt, CancellationToken stopping)
+    {
+        using var cancellation = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+        CancelAtLeaseEnd(cancellation, claimedAt);
+        var token = cancellation.Token;
+        var handling = Task.Run(() => QueueTelemetry.ProcessAsync(Queue, job, () => HandleAsync(token)), stopping);
+        while (!await EndsAsync(handling, worker.Options.RenewalInterval, stopping).ConfigureAwait(false))
+        {
+            if (stopping.IsCancellationRequested)
+                break;
+            await RenewAsync(cancellation, stopping).ConfigureAwait(false);
+        }
+
+        try
+        {
+            await handling.WaitAsync(_shutdownGrace, CancellationToken.None).ConfigureAwait(false);
+        }
+        catch (Exception e) when (_isCompleted)
+        {
+            worker.Log.FailedAfterCompletion(job.Id, Queue, e);
+        }
+        catch (Exception) when (stopping.IsCancellationRequested)
+        {
+            await TryChangeAsync("hand back", (stored, _) => stored.HandBack(), CancellationToken.None)
+                .ConfigureAwait(false);
+        }
+        catch (Exception e)
+        {
+            await FailAsync(e).ConfigureAwait(false);
+        }
+    }
+
+    /// <inheritdoc cref="TikvJob{T}.CompleteAsync"/>
+    public async Task CompleteAsync(
+        Func<ITransaction, Task> body,
+        TransactionOptions? options,
+        CancellationToken cancellation
+    )
+    {
+        await _writing.WaitAsync(cancellation).ConfigureAwait(false);
+        try
+        {
+            if (_isCompleted)
+                throw new InvalidOperationException($"job {job.Id} of queue {Queue} is completed already");
+            var last = await worker
+                .Client.Transactions.RunAsync(DeleteAndWriteAsync, options, cancellation)
+                .ConfigureAwait(false);
+            if (last.CommitTimestamp is null)
+                throw new InvalidOperationException($"the completion of job {job.Id} of queue {Queue} was rolled back");
+            _isCompleted = true;
+        }
+        finally
+        {
+            _writing.Release();
+        }
+
+        async Task<ITransaction> DeleteAndWriteAsync(ITransaction transaction)
+        {
+            var deletion = worker.Store.ChangeAsync(transaction, job.Id, _ => null, cancellation, job.Claim);
+            if (!await deletion.ConfigureAwait(false))
+                throw new JobLostException(
+                    $"the worker has lost job {job.Id} of queue {Queue}: "
+                        + "it was cancelled or rescheduled, or its lease has ended"
+                );
+            await body(transaction).ConfigureAwait(false);
+            return transaction;
+        }
+    }
+
+    private static async Task<bool> EndsAsync(Task task, TimeSpan timeout, CancellationToken cancellation)
+    {
+        await task.WaitAsync(timeout, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return task.IsCompleted;
+    }
+
+    private async Task HandleAsync(CancellationToken cancellation)
+    {
+        await worker.Handle(this, cancellation).ConfigureAwait(false);
+        // The work is done, so a shutdown must not prevent its completion.
+        if (!_isCompleted)
+            await CompleteAsync(_ => Task.CompletedTask, options: null, CancellationToken.None).ConfigureAwait(false);
+    }
+
+    private void CancelAtLeaseEnd(CancellationTokenSource cancellation, long requestedAt)
+    {
+        var left = worker.Options.LeaseDuration - Stopwatch.GetElapsedTime(requestedAt);
+        cancellation.CancelAfter(left > TimeSpan.Zero ? left : TimeSpan.Zero);
+    }
+
+    private async Task RenewAsync(CancellationTokenSource cancellation, CancellationToken stopping)
+    {
+        if (_isLost || !_writing.Wait(0, CancellationToken.None))
+            return;
+        try
+        {
+            if (_isCompleted)
+            {
+                cancellation.CancelAfter(Timeout.InfiniteTimeSpan);
+                return;
+            }
+
+            var requestedAt = Stopwatch.GetTimestamp();
+            var isHeld = await TryChangeAsync("renew the lease of", Extend, stopping).ConfigureAwait(false);
+            _isLost = isHeld == false;
+            if (_isLost)
+                cancellation.CancelAfter(TimeSpan.Zero);
+            else if (isHeld == true)
+                CancelAtLeaseEnd(cancellation, requestedAt);
+        }
+        finally
+        {
+            _writing.Release();
+        }
+
+        JobRecord Extend(JobRecord stored, DateTimeOffset now) =>
+            stored with
+            {
+                LeaseEnd = now + worker.Options.LeaseDuration,
+            };
+    }
+
+    private async Task FailAsync(Exception failure)
+    {
+        var isHeld = await TryChangeAsync("record the failure of", Fail, CancellationToken.None).ConfigureAwait(false);
+        var isLast = job.Attempts >= worker.Options.MaxAttempts;
+        if (isHeld == false)
+            worker.Log.JobLost(job.Id, Queue, failure.Message);
+        else if (isLast)
+            worker.Log.DeadLetter(job.Id, Queue, job.Attempts, failure);
+        else
+            worker.Log.AttemptFailed(job.Id, Queue, job.Attempts, failure);
+
+        JobRecord Fail(JobRecord stored, DateTimeOffset now) =>
+            stored.Fail($"{failure}", now, worker.Options, Random.Shared.NextDouble());
+    }
+
+    /// <returns>
+    /// Whether the worker still had the job. Null if the call has failed: the lease then ends by itself.
+    /// </returns>
+    private async Task<bool?> TryChangeAsync(
+        string step,
+        Func<JobRecord, DateTimeOffset, JobRecord> change,
+        CancellationToken cancellation
+    )
+    {
+        try
+        {
+            return await worker
+                .Store.ChangeClaimedAsync(worker.Client.Transactions, job, change, cancellation)
+                .ConfigureAwait(false);
+        }
+        catch (Exception e)
+        {
+            if (!cancellation.IsCancellationRequested)
+                worker.Log.StepFailed($"{step} job {job.Id}", Queue, e.Message);
+            return null;
+        }
+    }
+}

@@ -1,0 +1,38 @@
+using TiKvActors.Client.Tables;
+using TiKvActors.Client.Transactions;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
+
+namespace TiKvActors.Client.Queues;
+
+/// <summary>
+/// The time of a queue, which is that of PD's timestamps. It never goes back, so it may be ahead of the wall clock.
+/// </summary>
+internal static class QueueClock
+{
+    private static readonly TimeSpan _maxDelay = TimeSpan.FromDays(365_000);
+
+    public static DateTimeOffset TimeOf(ulong timestamp) =>
+        DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)timestamp));
+
+    /// <summary>Returns when a job is due. One whose time has passed queues behind the others.</summary>
+    /// <exception cref="InvalidRequestException">The options have two times.</exception>
+    public static async Task<DateTimeOffset> DueAsync(
+        ITransaction transaction,
+        JobOptions? options,
+        CancellationToken cancellation
+    )
+    {
+        if (options is { Delay: not null, At: not null })
+            throw new InvalidRequestException("a job has either a Delay or an At, not both");
+        var context = TableCatalog.Unwrap<IClientReader>(transaction).Context;
+        var call = await context.StartReadAsync("scheduling a job", cancellation).ConfigureAwait(false);
+        var delay = options?.Delay ?? TimeSpan.Zero;
+        if (options?.At is { } at)
+            delay = at - (await context.GetClockAsync(call).ConfigureAwait(false)).Time;
+        // The estimate needs no request. It can be late, so a delayed job would start early.
+        if (delay <= TimeSpan.Zero)
+            return TimeOf(await context.ApproximateNowAsync(call).ConfigureAwait(false));
+        return TimeOf(await context.TimestampAsync(call).ConfigureAwait(false)) + Durations.Min(delay, _maxDelay);
+    }
+}

@@ -1,0 +1,113 @@
+using System.Diagnostics;
+using TiKvActors.Client.Services;
+using TiKvActors.Client.Watches;
+using TiKvActors.Protocol.Common;
+
+namespace TiKvActors.Client.Queues;
+
+/// <summary>Claims a queue's jobs for its free slots, and fails those whose workers have died.</summary>
+internal sealed class QueueWorker(WorkerContext worker) : IBackgroundLoop
+{
+    private const string LeaseEnded = "the worker has died or lost its connection, so its lease has ended";
+
+    /// <summary>The most batches among which a claim chooses, to avoid those of other workers.</summary>
+    private const int MaxSpread = 8;
+
+    /// <summary>How often a worker with free slots looks for jobs, at most. Without a watch, it polls so.</summary>
+    private static readonly TimeSpan _shortestPause = TimeSpan.FromMilliseconds(25);
+
+    /// <summary>Limits the effect of a jump of the cluster's clock.</summary>
+    private static readonly TimeSpan _longestPause = TimeSpan.FromSeconds(30);
+
+    private static readonly TimeSpan _pauseAfterError = TimeSpan.FromSeconds(1);
+
+    private readonly SemaphoreSlim _freeSlots = new(worker.Options.Concurrency);
+    private int _spread = 1;
+
+    public async Task RunAsync(CancellationToken stopping)
+    {
+        using var changes = new ChangeSignal(worker.Client, worker.Store.WaitingKeys, TimeProvider.System);
+        await Task.WhenAll(
+                RepeatAsync("claim jobs", () => DispatchAsync(changes, stopping), stopping),
+                RepeatAsync("look for abandoned jobs", () => RecoverAsync(stopping), stopping)
+            )
+            .ConfigureAwait(false);
+        for (var slot = 0; slot < worker.Options.Concurrency; slot++)
+            await _freeSlots.WaitAsync(CancellationToken.None).ConfigureAwait(false);
+    }
+
+    private async Task RepeatAsync(string step, Func<Task> run, CancellationToken stopping)
+    {
+        while (!stopping.IsCancellationRequested)
+        {
+            try
+            {
+                await run().ConfigureAwait(false);
+            }
+            catch (Exception e)
+            {
+                if (!stopping.IsCancellationRequested)
+                    worker.Log.StepFailed(step, worker.Store.Name, e.Message);
+                await Task.Delay(_pauseAfterError, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+    }
+
+    /// <summary>Starts one batch of jobs, or waits until there may be one. Only this method takes slots.</summary>
+    private async Task DispatchAsync(ChangeSignal changes, CancellationToken stopping)
+    {
+        await _freeSlots.WaitAsync(stopping).ConfigureAwait(false);
+        _freeSlots.Release();
+        var limit = Math.Min(_freeSlots.CurrentCount, QueueStore.MaxBatchJobs);
+        var skip = Random.Shared.Next(_spread) * limit;
+        var claimedAt = Stopwatch.GetTimestamp();
+        List<JobRecord> jobs;
+        TimeSpan? untilNext;
+        try
+        {
+            (jobs, untilNext) = await worker
+                .Store.ClaimAsync(worker.Client.Transactions, limit, skip, worker.Options.LeaseDuration, stopping)
+                .ConfigureAwait(false);
+        }
+        catch (TxnRetryableException)
+        {
+            _spread = Math.Min(2 * _spread, MaxSpread);
+            return;
+        }
+
+        _spread = Math.Max(_spread - 1, 1);
+        foreach (var job in jobs)
+            _ = RunInSlotAsync(job, claimedAt, stopping);
+        if (jobs.Count > 0)
+            return;
+        var longest = Durations.Min(untilNext ?? _longestPause, _longestPause);
+        await changes.WaitAsync(Durations.Min(_shortestPause, longest), longest, stopping).ConfigureAwait(false);
+    }
+
+    private async Task RunInSlotAsync(JobRecord job, long claimedAt, CancellationToken stopping)
+    {
+        var hasSlot = _freeSlots.Wait(0, CancellationToken.None);
+        Debug.Assert(hasSlot, "a claim has no more jobs than there are free slots");
+        try
+        {
+            await new JobAttempt(worker, job).RunAsync(claimedAt, stopping).ConfigureAwait(false);
+        }
+        finally
+        {
+            _freeSlots.Release();
+        }
+    }
+
+    private async Task RecoverAsync(CancellationToken stopping)
+    {
+        var abandoned = await worker
+            .Store.ChangeOverdueAsync(worker.Client.Transactions, JobState.Running, Fail, stopping)
+            .ConfigureAwait(false);
+        if (abandoned > 0)
+            worker.Log.Abandoned(abandoned, worker.Store.Name);
+        await Task.Delay(worker.Options.RenewalInterval, stopping).ConfigureAwait(false);
+
+        JobRecord Fail(JobRecord job, DateTimeOffset now) =>
+            job.Fail(LeaseEnded, now, worker.Options, Random.Shared.NextDouble());
+    }
+}

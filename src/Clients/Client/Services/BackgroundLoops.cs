@@ -1,0 +1,48 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+
+namespace TiKvActors.Client.Services;
+
+/// <summary>Work that runs as long as the application.</summary>
+internal interface IBackgroundLoop
+{
+    /// <summary>Handles its own errors, and ends when the token is cancelled.</summary>
+    Task RunAsync(CancellationToken stopping);
+}
+
+/// <summary>
+/// Runs the application's loops from after all other services have started until before any of them stops. So an
+/// embedded node serves them throughout, in whichever order they were registered.
+/// </summary>
+internal sealed class BackgroundLoops(IEnumerable<IBackgroundLoop> loops) : IHostedLifecycleService, IDisposable
+{
+    private readonly CancellationTokenSource _stopping = new();
+    private Task _running = Task.CompletedTask;
+
+    public static IServiceCollection Add(IServiceCollection services, Func<IServiceProvider, IBackgroundLoop> create) =>
+        services.AddSingleton(create).AddHostedService<BackgroundLoops>();
+
+    public Task StartingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StartedAsync(CancellationToken cancellationToken)
+    {
+        _running = Task.WhenAll(loops.Select(loop => Task.Run(() => loop.RunAsync(_stopping.Token))));
+        return Task.CompletedTask;
+    }
+
+    public async Task StoppingAsync(CancellationToken cancellationToken)
+    {
+        await _stopping.CancelAsync().ConfigureAwait(false);
+        await _running.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (_running.IsFaulted)
+            await _running.ConfigureAwait(false);
+    }
+
+    public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public void Dispose() => _stopping.Cancel();
+}

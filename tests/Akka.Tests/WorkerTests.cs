@@ -1,0 +1,237 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging.Abstractions;
+using TiKvActors.Client;
+using TiKvActors.Client.Tables;
+
+namespace TiKvActors.Akka.Tests;
+
+/// <summary>Tests the workers of queues, and the deletion of expired records.</summary>
+[Collection(nameof(SharedCluster))]
+public sealed class WorkerTests(SharedCluster shared) : IDisposable
+{
+    private static readonly TimeSpan _timeout = Application.Timeout;
+
+    private readonly TikvQueue<Mail> _queue = new($"{Guid.NewGuid()}");
+    private readonly List<IHost> _hosts = [];
+
+    private delegate Task Handle(TikvJob<Mail> job, CancellationToken cancellationToken);
+
+    private ITransactionClient Transactions => shared.Cluster.Client.Transactions;
+
+    public void Dispose() => _hosts.ForEach(host => host.Dispose());
+
+    [Fact]
+    public async Task Workers_share_the_jobs_and_commit_each_one_once()
+    {
+        var total = new TupleKey(_queue.Name, "total");
+        var running = 0;
+        await Transactions.RunAsync(async transaction =>
+        {
+            foreach (var i in Enumerable.Range(0, 300))
+                await _queue.EnqueueAsync(transaction, new($"{i}"));
+        });
+        for (var i = 0; i < 3; i++)
+            await StartAsync(HandleAsync, options => options.Concurrency = 4);
+
+        await StatusIsAsync(deadLetters: 0);
+        Assert.Equal(300, await Transactions.GetCounterAsync(total));
+
+        async Task HandleAsync(TikvJob<Mail> job, CancellationToken cancellationToken)
+        {
+            Assert.InRange(Interlocked.Increment(ref running), 1, 12);
+            await Task.Yield();
+            Interlocked.Decrement(ref running);
+            await job.CompleteAsync(transaction => transaction.AddToCounterAsync(total), null, cancellationToken);
+        }
+    }
+
+    [Fact]
+    public async Task Job_outlasts_its_lease_and_loses_it_when_it_is_cancelled()
+    {
+        var started = new TaskCompletionSource<(TikvJob<Mail>, CancellationToken)>();
+        await StartAsync(
+            (job, token) =>
+                started.TrySetResult((job, token)) ? Task.Delay(Timeout.Infinite, token) : Task.CompletedTask,
+            options => options.LeaseDuration = TimeSpan.FromSeconds(3)
+        );
+        await EnqueueAsync("a");
+        var (job, token) = await started.Task.WaitAsync(_timeout);
+
+        await Task.Delay(TimeSpan.FromSeconds(5));
+        Assert.False(token.IsCancellationRequested);
+        Assert.Equal(1, (await _queue.GetStatusAsync(Transactions)).Running);
+
+        Assert.True(await Transactions.RunAsync(transaction => _queue.CancelAsync(transaction, "a")));
+        await Assert.ThrowsAsync<JobLostException>(() => job.CompleteAsync(t => t.PutAsync(_queue.Name, "")));
+        await Eventually.TrueAsync(() => token.IsCancellationRequested, "the handler is cancelled");
+        Assert.Null(await Transactions.GetAsync(_queue.Name));
+    }
+
+    [Fact]
+    public async Task Shutdown_hands_a_job_back_without_counting_its_attempt()
+    {
+        var attempts = new ConcurrentQueue<int>();
+        await EnqueueAsync("a");
+        for (var i = 1; i <= 2; i++)
+        {
+            var host = await StartAsync(HangAsync, options => options.LeaseDuration = TimeSpan.FromHours(1));
+            await Eventually.TrueAsync(() => attempts.Count == i, "the job has started");
+            await host.StopAsync();
+            Assert.Equal(1, (await _queue.GetStatusAsync(Transactions)).Backlog);
+        }
+
+        Assert.Equal([1, 1], attempts);
+
+        Task HangAsync(TikvJob<Mail> job, CancellationToken cancellationToken)
+        {
+            attempts.Enqueue(job.Attempt);
+            return Task.Delay(Timeout.Infinite, cancellationToken);
+        }
+    }
+
+    [Fact]
+    public async Task Failing_and_unreadable_jobs_become_dead_letters_and_block_no_others()
+    {
+        var renamed = new TikvQueue<OlderMail>(_queue.Name);
+        await Transactions.RunAsync(transaction => renamed.EnqueueAsync(transaction, new("ada"), new() { Id = "old" }));
+        foreach (var id in new[] { "throw", "roll back", "fine" })
+            await EnqueueAsync(id);
+        await StartAsync(HandleAsync, options =>
+        {
+            options.MaxAttempts = 2;
+            options.RetryDelay = TimeSpan.FromMilliseconds(10);
+        });
+
+        await StatusIsAsync(deadLetters: 3);
+        var letters = await _queue.ScanDeadLettersAsync(Transactions).ToDictionaryAsync(letter => letter.Id);
+        Assert.Matches("cannot be read as Mail.*'recipient'", letters["old"].Error);
+        Assert.Contains("no mail server", letters["throw"].Error);
+        Assert.Contains("was rolled back", letters["roll back"].Error);
+        Assert.All(letters.Values, letter => Assert.Equal(2, letter.Attempts));
+
+        static Task HandleAsync(TikvJob<Mail> job, CancellationToken cancellationToken) =>
+            job.CompleteAsync(
+                transaction =>
+                {
+                    if (job.Id == "roll back")
+                        transaction.RollBack();
+                    return job.Id == "throw" ? throw new IOException("no mail server") : Task.CompletedTask;
+                },
+                cancellationToken: cancellationToken
+            );
+    }
+
+    [Fact]
+    public async Task Reminder_enqueues_its_successor_and_never_starts_early()
+    {
+        var delay = TimeSpan.FromMilliseconds(300);
+        var starts = new ConcurrentQueue<DateTimeOffset>();
+        await StartAsync(RemindAsync);
+        var first = (await shared.Cluster.Client.GetClockAsync()).Time + delay;
+        await Transactions.RunAsync(t => _queue.EnqueueAsync(t, new("ada"), new() { Id = "tick", At = first }));
+
+        await Eventually.TrueAsync(() => starts.Count == 3, "three reminders");
+        // PD's timestamps advance in steps.
+        var step = TimeSpan.FromMilliseconds(100);
+        Assert.All(starts.Index(), start => Assert.True(start.Item > first + (start.Index * (delay - step)) - step));
+
+        Task RemindAsync(TikvJob<Mail> job, CancellationToken cancellationToken)
+        {
+            starts.Enqueue(DateTimeOffset.UtcNow);
+            var next = new JobOptions { Id = job.Id, Delay = starts.Count < 3 ? delay : TimeSpan.FromDays(1) };
+            return job.CompleteAsync(t => _queue.EnqueueAsync(t, job.Value, next), null, cancellationToken);
+        }
+    }
+
+    [Fact]
+    public async Task Span_of_an_attempt_is_linked_to_that_of_its_enqueuing()
+    {
+        var spans = new ConcurrentDictionary<string, Activity>();
+        using var listener = new ActivityListener
+        {
+            ShouldListenTo = source => source.Name == TikvClient.TelemetryName,
+            Sample = (ref _) => ActivitySamplingResult.AllData,
+            ActivityStopped = span => spans[span.DisplayName] = span,
+        };
+        ActivitySource.AddActivityListener(listener);
+        await StartAsync((_, _) => Task.CompletedTask);
+        await EnqueueAsync("a");
+
+        await Eventually.TrueAsync(() => spans.ContainsKey($"process {_queue.Name}"), "the attempt has a span");
+        var process = spans[$"process {_queue.Name}"];
+        Assert.Equal(spans[$"send {_queue.Name}"].SpanId, process.Links.Single().Context.SpanId);
+        Assert.Equal(_queue.Name, process.GetTagItem("messaging.destination.name"));
+    }
+
+    [Fact]
+    public async Task Expired_records_of_all_partitions_are_deleted_by_the_rules_of_their_references()
+    {
+        var sessions = new TikvTable<Session, (int, int)>(_queue.Name, s => (s.Id % 3, s.Id), isPartitioned: true);
+        var byExpiry = sessions.Expiry(session => session.Expires);
+        var carts = new TikvTable<Cart, int>($"{_queue.Name}-cart", cart => cart.Id);
+        carts.MultiReference("owner", sessions, cart => cart.IsPaid ? [] : [(cart.Id % 3, cart.Id)], OnDelete.Cascade);
+        carts.MultiReference("payer", sessions, cart => cart.IsPaid ? [(cart.Id % 3, cart.Id)] : []);
+        var past = DateTimeOffset.UtcNow.AddMinutes(-1);
+        Session[] staying = [new(300, null), new(301, default(DateTimeOffset)), new(302, past.AddHours(1))];
+        await Transactions.RunAsync(async transaction =>
+        {
+            await sessions.BatchPutAsync(
+                transaction,
+                [.. Enumerable.Range(0, 300).Select(id => new Session(id, past))]
+            );
+            await sessions.BatchPutAsync(transaction, staying);
+            await carts.BatchPutAsync(transaction, [new(0, IsPaid: true), new(1, false), new(299, IsPaid: true)]);
+        });
+
+        var sweeper = new ExpirySweeper<Session, (int, int)>(Transactions, sessions, byExpiry, NullLogger.Instance);
+        Assert.Equal(2, await sweeper.SweepAsync(default));
+
+        Assert.Equal(
+            [0, 299, 300, 301, 302],
+            await sessions.ScanAsync(Transactions).Select(s => s.Id).Order().ToListAsync()
+        );
+        Assert.Equal([0, 299], await carts.ScanAsync(Transactions).Select(cart => cart.Id).ToListAsync());
+        await carts.ClearAsync(Transactions);
+        await StartAsync(services => services.AddTikvExpiry(sessions));
+        await Eventually.TrueAsync(async () => await byExpiry.CountAsync(Transactions) == 1, "the service has swept");
+    }
+
+    private Task<bool> EnqueueAsync(string id) =>
+        Transactions.RunAsync(transaction => _queue.EnqueueAsync(transaction, new(id), new() { Id = id }));
+
+    private Task StatusIsAsync(int deadLetters) =>
+        Eventually.TrueAsync(
+            async () => await _queue.GetStatusAsync(Transactions) == new QueueStatus(0, null, 0, 0, deadLetters),
+            $"the queue has only {deadLetters} dead letters"
+        );
+
+    private Task<IHost> StartAsync(Handle handle, Action<TikvWorkerOptions>? configure = null) =>
+        StartAsync(services => services.AddSingleton(handle).AddTikvWorker<Mail, Handler>(_queue, configure));
+
+    private async Task<IHost> StartAsync(Action<IServiceCollection> add)
+    {
+        var host = new HostBuilder()
+            .ConfigureServices(services => add(services.AddTikvClient(shared.Cluster.ConnectionString)))
+            .Build();
+        _hosts.Add(host);
+        await host.StartAsync();
+        return host;
+    }
+
+    private sealed record Mail(string To);
+
+    private sealed record OlderMail(string Recipient);
+
+    private sealed record Session(int Id, DateTimeOffset? Expires);
+
+    private sealed record Cart(int Id, bool IsPaid);
+
+    private sealed class Handler(Handle handle) : IJobHandler<Mail>
+    {
+        public Task HandleAsync(TikvJob<Mail> job, CancellationToken cancellationToken) =>
+            handle(job, cancellationToken);
+    }
+}

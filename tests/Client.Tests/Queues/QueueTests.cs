@@ -1,0 +1,170 @@
+using TiKvActors.Client.Queues;
+using TiKvActors.Client.Tests.Tables;
+
+namespace TiKvActors.Client.Tests.Queues;
+
+/// <summary>Tests the transactions of a queue. WorkerTests in Akka.Tests has real workers.</summary>
+public sealed class QueueTests : TableTestBase
+{
+    private static readonly TimeSpan _lease = TimeSpan.FromSeconds(30);
+
+    private readonly TikvQueue<Mail> _queue = new("mail");
+
+    [Fact]
+    public void Job_exists_only_if_its_transaction_commits_and_its_id_is_free() =>
+        Time.Run(async () =>
+        {
+            using var aborted = await Client.BeginAsync();
+            Assert.True(await _queue.EnqueueAsync(aborted, new("never"), new() { Id = "a" }));
+            aborted.RollBack();
+            Assert.True(await EnqueueAsync("a"));
+            Assert.False(await EnqueueAsync("a"));
+
+            var job = Assert.Single(await ClaimAsync());
+            Assert.Equal("""{"to":"a"}"""u8.ToArray(), job.Value);
+            Assert.False(await EnqueueAsync("a"));
+            Assert.True(await CompleteAsync(job));
+            Assert.True(await EnqueueAsync("a"));
+        });
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Concurrent_transactions_enqueue_an_id_once(bool isPessimistic) =>
+        Time.Run(async () =>
+        {
+            await EnqueueAsync("first");
+            var results = await Task.WhenAll(
+                Enumerable.Range(0, 4).Select(_ => Client.RunAsync(SlowlyAsync, new() { Pessimistic = isPessimistic }))
+            );
+            Assert.Single(results, isNew => isNew);
+
+            async Task<bool> SlowlyAsync(ITransaction transaction)
+            {
+                var isNew = await _queue.EnqueueAsync(transaction, new("a"), new() { Id = "a" });
+                await Task.Delay(TimeSpan.FromMilliseconds(10), Time);
+                return isNew;
+            }
+        });
+
+    [Fact]
+    public void Jobs_are_claimed_in_the_order_of_their_due_times_and_not_before() =>
+        Time.Run(async () =>
+        {
+            await EnqueueAsync("late", TimeSpan.FromMinutes(5));
+            await EnqueueAsync("soon", TimeSpan.FromMinutes(1));
+            await EnqueueAsync("never", TimeSpan.MaxValue);
+            var (none, untilNext) = await _queue.Store.ClaimAsync(Client, 9, 0, _lease, default);
+            Assert.Empty(none);
+            Assert.Equal(60, untilNext!.Value.TotalSeconds, tolerance: 1);
+
+            Time.Pass(TimeSpan.FromMinutes(6));
+            var status = await _queue.GetStatusAsync(Client);
+            Assert.Equal(new QueueStatus(2, status.OldestDue, 1, 0, 0), status);
+            Assert.Equal(300, status.OldestDue!.Value.TotalSeconds, tolerance: 1);
+            Assert.Equal(["soon", "late"], (await ClaimAsync()).Select(job => job.Id));
+        });
+
+    [Theory]
+    [InlineData("reschedule")]
+    [InlineData("cancel")]
+    [InlineData("expire")]
+    public void Worker_that_has_lost_its_job_cannot_complete_it(string cause) =>
+        Time.Run(async () =>
+        {
+            await EnqueueAsync("a");
+            var lost = Assert.Single(await ClaimAsync());
+            Assert.Equal(0, await ExpireAsync());
+            if (cause == "reschedule")
+                Assert.True(await Client.RunAsync(t => _queue.RescheduleAsync(t, "a", TimeSpan.Zero)));
+            if (cause == "cancel")
+                Assert.True(await Client.RunAsync(t => _queue.CancelAsync(t, "a")) && await EnqueueAsync("a"));
+            Time.Pass(2 * _lease);
+            Assert.Equal(cause == "expire" ? 1 : 0, await ExpireAsync());
+            Assert.False(await CompleteAsync(lost));
+
+            Time.Pass(2 * _lease);
+            var next = Assert.Single(await ClaimAsync());
+            Assert.False(await CompleteAsync(lost));
+            Assert.True(await CompleteAsync(next));
+        });
+
+    [Fact]
+    public void Jobs_whose_workers_keep_dying_become_dead_letters_until_they_are_retried_or_discarded() =>
+        Time.Run(async () =>
+        {
+            foreach (var id in Enumerable.Range(0, 100))
+                await EnqueueAsync($"{id}");
+            await KillAllAsync();
+            Assert.Equal(new QueueStatus(0, null, 0, 0, 100), await _queue.GetStatusAsync(Client));
+            var letter = await _queue.ScanDeadLettersAsync(Client).FirstAsync();
+            Assert.Equal(new DeadLetter("0", 3, "died", """{"to":"0"}"""), letter);
+
+            Assert.Equal(100, await _queue.RetryDeadLettersAsync(Client));
+            await KillAllAsync();
+            Assert.Equal(100, await _queue.DiscardDeadLettersAsync(Client));
+            Assert.Equal(new QueueStatus(0, null, 0, 0, 0), await _queue.GetStatusAsync(Client));
+
+            async Task KillAllAsync()
+            {
+                for (var attempt = 1; attempt <= 3; attempt++)
+                {
+                    Time.Pass(TimeSpan.FromHours(1));
+                    Assert.Equal(100, (await ClaimAsync()).Count(job => job.Attempts == attempt));
+                    Time.Pass(2 * _lease);
+                    Assert.Equal(100, await ExpireAsync());
+                }
+            }
+        });
+
+    [Theory]
+    [InlineData(1, 0, 5)]
+    [InlineData(3, 1, 40)]
+    [InlineData(5000, 1, 3600)]
+    public void Retry_waits_twice_as_long_each_time_up_to_an_hour(int failures, double random, int seconds) =>
+        Assert.Equal(TimeSpan.FromSeconds(seconds), new TikvWorkerOptions().DelayAfter(failures, random));
+
+    [Theory]
+    [InlineData("""{ "a": [1, "ü"] }""")]
+    [InlineData("""{"a":1} {"b":2}""")]
+    [InlineData("\"text\"")]
+    [InlineData("")]
+    public void Value_of_any_serializer_is_stored_byte_for_byte(string text)
+    {
+        var record = new JobRecord("a", default, ((TikvBytes)text).ToArray());
+        var stored = JobRecord.Serializer.Serialize(record);
+        Assert.Equal(record.Value, JobRecord.Serializer.Deserialize<JobRecord>(stored)!.Value);
+    }
+
+    [Fact]
+    public void Invalid_job_is_refused() =>
+        Time.Run(async () =>
+        {
+            using var transaction = await Client.BeginAsync();
+            await RefusesAsync(new(new string('x', 1 << 20)), null);
+            await RefusesAsync(new("a"), new() { Id = "" });
+            await RefusesAsync(new("a"), new() { Delay = _lease, At = DateTimeOffset.MaxValue });
+
+            Task RefusesAsync(Mail mail, JobOptions? options) =>
+                Assert.ThrowsAsync<InvalidRequestException>(() => _queue.EnqueueAsync(transaction, mail, options));
+        });
+
+    private Task<bool> EnqueueAsync(string id, TimeSpan? delay = null) =>
+        Client.RunAsync(transaction => _queue.EnqueueAsync(transaction, new(id), new() { Id = id, Delay = delay }));
+
+    private async Task<List<JobRecord>> ClaimAsync() =>
+        (await _queue.Store.ClaimAsync(Client, limit: 100, skip: 0, _lease, default)).Jobs;
+
+    private Task<bool> CompleteAsync(JobRecord job) =>
+        Client.RunAsync(transaction => _queue.Store.ChangeAsync(transaction, job.Id, _ => null, default, job.Claim));
+
+    private Task<long> ExpireAsync() =>
+        _queue.Store.ChangeOverdueAsync(
+            Client,
+            JobState.Running,
+            (job, now) => job.Fail("died", now, new() { MaxAttempts = 3 }, random: 1),
+            default
+        );
+
+    private sealed record Mail(string To);
+}
