@@ -39,6 +39,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
         ["data"] = typeof(DataPage),
         ["tables"] = typeof(TablesPage),
         ["table"] = typeof(TablePage),
+        ["queues"] = typeof(QueuesPage),
         ["key"] = typeof(KeyPage),
         ["watch"] = typeof(WatchPage),
         ["access"] = typeof(AccessPage),

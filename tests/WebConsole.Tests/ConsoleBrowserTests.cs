@@ -217,6 +217,7 @@ public sealed class ConsoleBrowserTests
             "/transactions",
             "/data",
             "/tables",
+            "/queues",
             "/key?key=k",
             "/backups",
             "/events",

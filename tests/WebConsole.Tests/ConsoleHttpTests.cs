@@ -21,6 +21,7 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
     [InlineData("/access", "Every client that can connect")]
     [InlineData("/backups", "Unfinished imports")]
     [InlineData("/data?kind=transactional", "Read-only")]
+    [InlineData("/queues", "There are no queues here")]
     [InlineData("/tables", "There are no tables here")]
     [InlineData("/key?key=absent&kind=transactional", "The key has no value")]
     [InlineData("/events?kind=membership", "joined the cluster")]

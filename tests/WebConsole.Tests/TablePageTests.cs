@@ -67,6 +67,29 @@ public sealed class TablePageTests(SharedPlayground cluster) : IDisposable
         Assert.DoesNotContain("<b>", page);
     }
 
+    [Fact]
+    public async Task Page_of_queues_shows_the_backlog_and_the_dead_letters()
+    {
+        var (keyspace, client) = await cluster.CreateKeyspaceAsync();
+        var queue = new TikvQueue<Line>("mail");
+        var transactions = client.Transactions;
+        foreach (var id in new[] { "a", "b", "c" })
+            await transactions.RunAsync(t => queue.EnqueueAsync(t, new Line(0, 1, "fig"), new() { Id = id }));
+        var once = new TikvWorkerOptions { MaxAttempts = 0 };
+        await transactions.RunAsync(t =>
+            queue.Store.ChangeAsync(t, "a", job => job.Fail("<b>refused</b>", job.Due, once, 0), default)
+        );
+        await transactions.RunAsync(t =>
+            new TikvTable<Line, int>("queue:other", line => line.Id).PutAsync(t, new Line(0, 1, ""))
+        );
+
+        var page = await _http.GetStringAsync($"/queues?keyspace={keyspace}");
+
+        Assert.Matches(@"(?s)>mail<.*?>2<.*?>0<.*?>0<.*?>1<", page);
+        Assert.Matches("(?s)Dead letters of mail.*fig.*&lt;b&gt;refused", page);
+        Assert.Contains("has the key", page);
+    }
+
     private static string LinkOf(string page, string text) =>
         WebUtility.HtmlDecode(Regex.Match(page, $"href=\"([^\"]*)\"[^>]*>{text}<").Groups[1].Value);
 
