@@ -7,7 +7,6 @@ using Akka.Cluster.Sharding;
 using Akka.Hosting;
 using Akka.Remote.Hosting;
 using TiKvActors.Client;
-using TiKvActors.Client.Locks;
 using TiKvActors.Hosting;
 using TiKvActors.Persistence;
 
@@ -45,16 +44,17 @@ builder.Services.AddAkka("bank", akka =>
             }
         )
 );
-builder.Services.AddTikvLocks().AddHostedService<StatementProjection>().AddHealthChecks();
+builder.Services.AddTikvProjection<StatementProjection>("statements", DepositTagger.Tag);
 
 var app = builder.Build();
 app.MapHealthChecks("/health");
 app.MapPost("/accounts/{id}/{amount}", (string id, int amount) => AskAsync(new Deposit(id, amount)));
 app.MapGet("/accounts/{id}", (string id) => AskAsync(new GetDeposits(id)));
 app.MapGet("/statements", (ITikvClient tikv) =>
-    tikv
-        .Transactions.ScanObjectsAsync<int[]>(StatementProjection.Prefix)
-        .ToDictionaryAsync(pair => pair.Key.ToString()[StatementProjection.Prefix.Length..], pair => pair.Value)
+    StatementProjection.Statements.ScanAsync(tikv.Transactions).ToDictionaryAsync(s => s.Account, s => s.Amounts)
+);
+app.MapPost("/statements/rebuild", ([FromKeyedServices("statements")] TikvProjection statements) =>
+    statements.RebuildAsync()
 );
 app.MapGet("/awake", async (IRequiredActor<Account> accounts) =>
 {

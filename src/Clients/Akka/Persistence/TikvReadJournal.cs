@@ -46,6 +46,8 @@ public sealed class TikvReadJournal
         _listsAllEvents = store.ListsAllEvents;
     }
 
+    internal JournalQueries Live => _live;
+
     private IndexName AllEventsIndex =>
         _listsAllEvents
             ? IndexName.AllEvents

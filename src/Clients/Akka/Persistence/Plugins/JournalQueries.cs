@@ -6,6 +6,10 @@ using TiKvActors.Persistence.Rows;
 
 namespace TiKvActors.Persistence.Plugins;
 
+/// <summary>A stored event at its offset in an index.</summary>
+/// <param name="ReadEvents">Deserializes and adapts it. That gives no event if it was deleted, and may throw.</param>
+internal sealed record IndexedEvent(long Offset, Pointer Pointer, Func<IEnumerable<EventEnvelope>> ReadEvents);
+
 /// <summary>Produces the results of queries, page by page. Thread-safe.</summary>
 /// <param name="refreshInterval">
 /// The shortest time between two polls for new events. Null: a query ends when it has caught up.
@@ -16,7 +20,10 @@ internal sealed class JournalQueries(PluginTables store, EventAdapters adapters,
         FollowAsync(IndexName.PersistenceIds, NoOffset.Instance)
             .Select(page => page.Pointers.Select(pointer => pointer.PersistenceId));
 
-    public async IAsyncEnumerable<IEnumerable<EventEnvelope>> EventsOfIndexAsync(
+    public IAsyncEnumerable<IEnumerable<EventEnvelope>> EventsOfIndexAsync(IndexName index, Offset? offset) =>
+        EntriesOfIndexAsync(index, offset).Select(page => page.SelectMany(entry => entry.ReadEvents()));
+
+    public async IAsyncEnumerable<List<IndexedEvent>> EntriesOfIndexAsync(
         IndexName index,
         Offset? offset,
         [EnumeratorCancellation] CancellationToken cancellationToken = default
@@ -27,18 +34,23 @@ internal sealed class JournalQueries(PluginTables store, EventAdapters adapters,
             var rows = await store
                 .RetryAsync(() => store.Events.ReadAsync(pointers, cancellationToken), cancellationToken)
                 .ConfigureAwait(false);
-            yield return rows.SelectMany(
-                (row, i) =>
-                    row is null
-                        ? []
-                        : Envelopes(
-                            new QueryOffset(first + i, pointers[i].Stamp).Value,
-                            pointers[i].PersistenceId,
-                            pointers[i].SequenceNr,
-                            row
-                        )
+            yield return [.. rows.Select((row, i) => ToEntry(first + i, pointers[i], row))];
+        }
+
+        IndexedEvent ToEntry(long position, Pointer pointer, EventRow? row)
+        {
+            var own = new QueryOffset(position, pointer.Stamp).Value;
+            return new IndexedEvent(own, pointer, () =>
+                row is null ? [] : Envelopes(own, pointer.PersistenceId, pointer.SequenceNr, row)
             );
         }
+    }
+
+    /// <summary>Returns the number of events that an index has after an offset, including deleted ones.</summary>
+    public async Task<long> CountAfterAsync(IndexName index, long offset, CancellationToken cancellationToken)
+    {
+        var head = await store.Indexes.NumberAsync(index, cancellationToken).ConfigureAwait(false);
+        return Math.Max(0, head - QueryOffset.Of(offset).Position);
     }
 
     public async IAsyncEnumerable<IEnumerable<EventEnvelope>> EventsOfEntityAsync(

@@ -1,0 +1,156 @@
+using Akka.Persistence.Query;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Logging;
+using TiKvActors.Client;
+using TiKvActors.Client.Locks;
+using TiKvActors.Client.Services;
+using TiKvActors.Persistence.Plugins;
+using TiKvActors.Persistence.Rows;
+using TiKvActors.Protocol.Common;
+
+namespace TiKvActors.Persistence.Projections;
+
+/// <summary>
+/// Applies the events of a tag while this instance leads. After any failure it begins again with the stored state. The
+/// election only keeps the instances from doing the same work.
+/// </summary>
+internal sealed partial class ProjectionRunner(
+    ProjectionStore store,
+    TikvElection election,
+    Lazy<TikvReadJournal> journal,
+    string tag,
+    ILogger log
+) : IBackgroundLoop, IHealthCheck
+{
+    private const int MaxBatchEvents = 128;
+
+    private static readonly TimeSpan _firstPause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan _longestPause = TimeSpan.FromSeconds(30);
+
+    private TimeSpan _pause = _firstPause;
+
+    /// <summary>The state that this instance has last read or written.</summary>
+    private ProjectionState _state = new();
+
+    public async Task RunAsync(CancellationToken stopping)
+    {
+        while (!stopping.IsCancellationRequested)
+        {
+            try
+            {
+                await election.RunAsync((_, term) => LeadAsync(term), stopping).ConfigureAwait(false);
+            }
+            catch (Exception e)
+            {
+                if (!stopping.IsCancellationRequested)
+                    LogRestart(store.Name, e.Message);
+                await Task.Delay(_firstPause, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+    }
+
+    public Task RebuildAsync(CancellationToken cancellation) => store.RequestRebuildAsync(cancellation);
+
+    public async Task<ProjectionStatus> GetStatusAsync(CancellationToken cancellation)
+    {
+        var state = await store.ReadAsync(cancellation).ConfigureAwait(false);
+        var lag = await journal
+            .Value.Live.CountAfterAsync(IndexName.OfTag(tag), state.Offset, cancellation)
+            .ConfigureAwait(false);
+        return new ProjectionStatus(lag, state.Error);
+    }
+
+    public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellation)
+    {
+        var (lag, error) = await GetStatusAsync(cancellation).ConfigureAwait(false);
+        var data = new Dictionary<string, object> { ["lag"] = lag };
+        return error is null
+            ? HealthCheckResult.Healthy($"{lag} events behind", data)
+            : new HealthCheckResult(context.Registration.FailureStatus, $"stopped: {error}", exception: null, data);
+    }
+
+    private async Task LeadAsync(CancellationToken term)
+    {
+        while (true)
+        {
+            _state = await store.ReadAsync(term).ConfigureAwait(false);
+            using var run = CancellationTokenSource.CreateLinkedTokenSource(term);
+            Task[] tasks = [store.WaitForRebuildAsync(_state, run.Token), ProjectOrPauseAsync(run.Token)];
+            var first = await Task.WhenAny(tasks).ConfigureAwait(false);
+            await run.CancelAsync().ConfigureAwait(false);
+            await Task.WhenAll(tasks).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await first.ConfigureAwait(false);
+        }
+    }
+
+    private async Task ProjectOrPauseAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            await ProjectAsync(cancellation).ConfigureAwait(false);
+        }
+        catch (ProjectionMovedException)
+        {
+            // The caller reads the new state.
+        }
+        catch (Exception e) when (!cancellation.IsCancellationRequested)
+        {
+            LogStopped(store.Name, e);
+            await store.ReportAsync(_state, e.Message, cancellation).ConfigureAwait(false);
+            await Task.Delay(_pause, cancellation).ConfigureAwait(false);
+            _pause = Durations.Min(2 * _pause, _longestPause);
+        }
+    }
+
+    private async Task ProjectAsync(CancellationToken cancellation)
+    {
+        while (_state.IsClearing)
+            _state = await store.HandleAsync(_state, ClearAsync, cancellation).ConfigureAwait(false);
+        var offset = Offset.Sequence(_state.Offset);
+        var pages = journal.Value.Live.EntriesOfIndexAsync(IndexName.OfTag(tag), offset, cancellation);
+        await foreach (var page in pages.ConfigureAwait(false))
+        {
+            foreach (var batch in page.Chunk(MaxBatchEvents))
+                await ApplyAsync(batch, cancellation).ConfigureAwait(false);
+        }
+
+        async Task<ProjectionState> ClearAsync(ITransaction transaction, IProjectionHandler handler)
+        {
+            var deleted = await handler.ClearAsync(transaction, cancellation).ConfigureAwait(false);
+            return _state with { IsClearing = deleted > 0 };
+        }
+    }
+
+    /// <summary>Halves a batch that fails, until it fits a transaction, or its failing event is alone.</summary>
+    private async Task ApplyAsync(IndexedEvent[] batch, CancellationToken cancellation)
+    {
+        try
+        {
+            _state = await store.HandleAsync(_state, HandleAllAsync, cancellation).ConfigureAwait(false);
+            _pause = _firstPause;
+        }
+        catch (Exception e) when (e is not ProjectionMovedException && !cancellation.IsCancellationRequested)
+        {
+            if (batch is [{ Pointer: var failing }])
+                throw new InvalidOperationException(
+                    $"event {failing.SequenceNr} of {failing.PersistenceId} cannot be applied: {e.Message}",
+                    e
+                );
+            await ApplyAsync(batch[..(batch.Length / 2)], cancellation).ConfigureAwait(false);
+            await ApplyAsync(batch[(batch.Length / 2)..], cancellation).ConfigureAwait(false);
+        }
+
+        async Task<ProjectionState> HandleAllAsync(ITransaction transaction, IProjectionHandler handler)
+        {
+            foreach (var envelope in batch.SelectMany(entry => entry.ReadEvents()))
+                await handler.HandleAsync(transaction, envelope, cancellation).ConfigureAwait(false);
+            return _state with { Offset = batch[^1].Offset };
+        }
+    }
+
+    [LoggerMessage(1, LogLevel.Warning, "Projection {Name} starts again from its stored offset: {Reason}")]
+    private partial void LogRestart(string name, string reason);
+
+    [LoggerMessage(2, LogLevel.Error, "Projection {Name} has stopped, and keeps trying to continue")]
+    private partial void LogStopped(string name, Exception error);
+}

@@ -1,0 +1,53 @@
+using Akka.Persistence.Query;
+using TiKvActors.Client;
+using TiKvActors.Persistence.Projections;
+
+namespace TiKvActors.Persistence;
+
+/// <summary>
+/// Maintains a read model from events. Each transaction gets an instance from a new scope of services. It may be rolled
+/// back and run again, so only its writes happen exactly once. The handler cannot commit it, or use savepoints.
+/// </summary>
+public interface IProjectionHandler
+{
+    /// <summary>
+    /// Applies the next event. Several events may share a transaction, which also stores the offset. If the call
+    /// throws, the projection waits at this event, and keeps trying it.
+    /// </summary>
+    Task HandleAsync(ITransaction transaction, EventEnvelope envelope, CancellationToken cancellationToken);
+
+    /// <summary>
+    /// Deletes a part of the read model, such as 500 records. A rebuild calls this in one transaction after another,
+    /// until nothing is left.
+    /// </summary>
+    /// <returns>The number of deleted items; 0 if there were none.</returns>
+    Task<int> ClearAsync(ITransaction transaction, CancellationToken cancellationToken);
+}
+
+/// <summary>The state of a projection, as any instance of the application sees it.</summary>
+/// <param name="Lag">The number of acknowledged events that it has yet to apply.</param>
+/// <param name="Error">Why it cannot continue; null if it can.</param>
+public sealed record ProjectionStatus(long Lag, string? Error);
+
+/// <summary>
+/// A projection that <see cref="TikvProjectionServices.AddTikvProjection"/> has added. It is a keyed service, whose key
+/// is its name. Thread-safe.
+/// </summary>
+public sealed class TikvProjection
+{
+    private readonly ProjectionRunner _runner;
+
+    internal TikvProjection(ProjectionRunner runner) => _runner = runner;
+
+    /// <summary>Reads the projection's state from the cluster.</summary>
+    /// <exception cref="TikvException">The cluster is unavailable.</exception>
+    public Task<ProjectionStatus> GetStatusAsync(CancellationToken cancellationToken = default) =>
+        _runner.GetStatusAsync(cancellationToken);
+
+    /// <summary>
+    /// Makes the projection clear its read model, and start again with the journal's first event. Any instance can call
+    /// this. It returns once the request is stored, and <see cref="GetStatusAsync"/> shows the progress.
+    /// </summary>
+    /// <exception cref="TikvException">The cluster is unavailable.</exception>
+    public Task RebuildAsync(CancellationToken cancellationToken = default) => _runner.RebuildAsync(cancellationToken);
+}
