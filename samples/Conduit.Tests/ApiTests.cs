@@ -30,6 +30,16 @@ public sealed class ApiTests(ClusterFixture fixture) : ConduitTest(fixture)
         }
     }
 
+    [Fact]
+    public async Task Code_of_the_welcome_mail_works_once()
+    {
+        var ada = await StartAsync("ada");
+        var code = (await Db.Confirmations.ScanAsync(Transactions).SingleAsync()).Code;
+        Assert.Equal(HttpStatusCode.NoContent, (await ada.PostAsync($"/api/confirmations/{code}", null)).StatusCode);
+        Assert.Equal(HttpStatusCode.NotFound, (await ada.PostAsync($"/api/confirmations/{code}", null)).StatusCode);
+        Assert.Equal("ada@x.org", (await Db.UserByName.GetAsync(Transactions, "ada"))!.ConfirmedEmail);
+    }
+
     [Theory]
     [InlineData("pw", HttpStatusCode.OK)]
     [InlineData("guess", HttpStatusCode.Unauthorized)]

@@ -1,6 +1,14 @@
 using TiKvActors.Client;
 
-record User(Guid Id, string Username, string Email, string PasswordHash, string? Bio = null, string? Image = null);
+record User(
+    Guid Id,
+    string Username,
+    string Email,
+    string PasswordHash,
+    string? Bio = null,
+    string? Image = null,
+    string? ConfirmedEmail = null
+);
 
 record Follow(Guid Follower, Guid Author);
 
@@ -23,6 +31,9 @@ record Comment(long Id, Guid Article, Guid Author, string Body, DateTime Created
 
 record Tag(string Name);
 
+/// <summary>A link that a user gets by mail, to prove that the address is theirs.</summary>
+record Confirmation(string Code, Guid User, string Email, DateTime Expires);
+
 record Secret(string Name, byte[] Value);
 
 /// <summary>The whole data layer. Deleting an article deletes its favorites and comments.</summary>
@@ -33,6 +44,9 @@ static class Db
     public static readonly TikvUniqueIndex<User, string> UserByEmail = Users.UniqueIndex("email", u =>
         u.Email.ToLowerInvariant()
     );
+    public static readonly TikvQueue<WelcomeMail> Outbox = new("welcome");
+    public static readonly TikvTable<Confirmation, string> Confirmations = new("confirmation", c => c.Code);
+    public static readonly TikvIndex<Confirmation> ByExpiry = Confirmations.Expiry(c => c.Expires);
     public static readonly TikvTable<Follow, (Guid, Guid)> Follows = new("follow", f => (f.Follower, f.Author));
 
     public static readonly TikvTable<Article, Guid> Articles = new("article", a => a.Id);
@@ -68,6 +82,7 @@ static class Db
     public static async Task MigrateAsync(ITransactionClient transactions)
     {
         await Users.MigrateAsync(transactions);
+        await Confirmations.MigrateAsync(transactions);
         await Follows.MigrateAsync(transactions);
         await Articles.MigrateAsync(transactions);
         await Favorites.MigrateAsync(transactions);

@@ -27,6 +27,7 @@ if (builder.Configuration.GetConnectionString("Tikv") is { } cluster)
 else
     builder.Services.AddTikvNode(builder.Configuration.GetSection("Tikv"));
 Tokens.AddTo(builder.Services);
+builder.Services.AddTikvWorker<WelcomeMail, WelcomeMailSender>(Db.Outbox).AddTikvExpiry(Db.Confirmations);
 builder.Services.AddAuthorization().AddCors();
 
 var app = builder.Build();

@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using Microsoft.AspNetCore.Identity;
 using TiKvActors.Client;
 using static ApiException;
@@ -16,6 +17,7 @@ class UserEndpoints(ITransactionClient transactions, Tokens tokens)
     {
         open.MapPost("/users", RegisterAsync);
         open.MapPost("/users/login", LogInAsync);
+        open.MapPost("/confirmations/{code}", ConfirmAsync);
         secured.MapGet("/user", async (Viewer viewer) => View(await AccountOfAsync(transactions, viewer)));
         secured.MapPut("/user", UpdateAsync);
         open.MapGet("/profiles/{name}", (Viewer viewer, string name) => ProfileAsync(viewer, name, follow: null));
@@ -33,9 +35,29 @@ class UserEndpoints(ITransactionClient transactions, Tokens tokens)
         var name = Required("username", request.User?.Username);
         var email = Required("email", request.User?.Email);
         var user = new User(Guid.NewGuid(), name, email, Hash(request.User?.Password));
-        await transactions.RunAsync(transaction => Db.Users.InsertAsync(transaction, user));
+        var code = RandomNumberGenerator.GetHexString(32);
+        // The mail is sent if and only if the user exists.
+        await transactions.RunAsync(async transaction =>
+        {
+            await Db.Users.InsertAsync(transaction, user);
+            await Db.Confirmations.InsertAsync(transaction, new(code, user.Id, email, DateTime.UtcNow.AddDays(1)));
+            await Db.Outbox.EnqueueAsync(transaction, new WelcomeMail(email, code));
+        });
         return Results.Created("/api/user", View(user));
     }
+
+    private Task<IResult> ConfirmAsync(string code) =>
+        transactions.RunAsync(async transaction =>
+        {
+            // An expired record can be read until it is deleted.
+            var confirmation = await Db.Confirmations.GetAsync(transaction, code);
+            if (confirmation is null || confirmation.Expires < DateTime.UtcNow)
+                throw NotFound("confirmation");
+            var user = await Db.Users.GetAsync(transaction, confirmation.User) ?? throw NotFound("user");
+            await Db.Users.PutAsync(transaction, user with { ConfirmedEmail = confirmation.Email });
+            await Db.Confirmations.DeleteAsync(transaction, code);
+            return Results.NoContent();
+        });
 
     private async Task<object> LogInAsync(UserRequest request)
     {
