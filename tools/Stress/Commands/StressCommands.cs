@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Help;
 using TiKvActors.Host.Commands.Common;
+using TiKvActors.Stress.Check;
 
 namespace TiKvActors.Stress.Commands;
 
@@ -22,8 +23,20 @@ internal static class StressCommands
                 UpgradeCommand.Create(),
             },
             CheckCommand.CreateClient(),
+            CreateJobWorker(),
         };
         CommandHelp.AddTo(root);
         return root;
+    }
+
+    private static Command CreateJobWorker()
+    {
+        var endpoints = new Argument<string>("ENDPOINTS");
+        var command = new Command("job-worker", "Run the jobs and the projection of JobFaultTests") { endpoints };
+        command.Hidden = true;
+        command.SetAction(
+            (parsed, cancellation) => JobWorker.RunAsync(parsed.GetRequiredValue(endpoints), cancellation)
+        );
+        return command;
     }
 }
