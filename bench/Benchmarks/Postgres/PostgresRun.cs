@@ -10,6 +10,9 @@ internal sealed class PostgresRun
     public const string Embedded = "embedded";
     public const string Cluster = "cluster";
 
+    /// <summary>The jobs with which a queue begins, so that no worker finds it empty.</summary>
+    private const int Backlog = 5000;
+
     /// <summary>The load before each turn, during which the other database comes to rest.</summary>
     private static readonly TimeSpan _runUp = TimeSpan.FromSeconds(0.5);
 
@@ -44,6 +47,7 @@ internal sealed class PostgresRun
         {
             await RunAsync(shape, LoadOurAccountsAsync, LoadTheirAccountsAsync, done, cancellation);
             await RunAsync(shape, LoadOurOrdersAsync, LoadTheirOrdersAsync, done, cancellation);
+            await RunAsync(shape, LoadOurJobsAsync, LoadTheirJobsAsync, done, cancellation);
         }
         catch (Exception e) when (e is NpgsqlException or CommandException && cancellation.IsCancellationRequested)
         {
@@ -86,6 +90,26 @@ internal sealed class PostgresRun
             await orders.LoadAsync(cancellation);
             return orders;
         }
+
+        async Task<IJobs> LoadOurJobsAsync(OwnServers servers)
+        {
+            var jobs = new OwnJobs(await servers.StartAsync(shape, settings: [], cancellation));
+            await jobs.StartAsync(Callers.Max(), cancellation);
+            return await FillAsync(jobs);
+        }
+
+        async Task<IJobs> LoadTheirJobsAsync(NpgsqlDataSource pool)
+        {
+            var jobs = new SqlJobs(pool);
+            await jobs.CreateAsync(cancellation);
+            return await FillAsync(jobs);
+        }
+
+        async Task<IJobs> FillAsync(IJobs jobs)
+        {
+            await Parallel.ForAsync(0, Backlog, cancellation, async (_, token) => await jobs.EnqueueAsync(token));
+            return jobs;
+        }
     }
 
     /// <summary>Runs the workloads that use one kind of data, on servers of their own.</summary>
@@ -112,6 +136,7 @@ internal sealed class PostgresRun
 
         await using var servers = new OwnServers();
         var ours = await loadOurs(servers);
+        await using var workers = ours as IAsyncDisposable;
         foreach (var workload in workloads)
         {
             await RunRoundAsync(workload, new PostgresRow(shape, workload, Callers.Max()), Warmup);

@@ -27,6 +27,10 @@ internal abstract record Workload(string Id, string Title)
         new Workload<Orders>("table-insert", "insert with three indexes", InsertOrder),
         new Workload<Orders>("table-transfer", "read two, change both", ChangeOrders),
         new Workload<Orders>("table-child", "insert a child with a reference", InsertLine),
+        new Workload<IJobs>("job-enqueue", "enqueue a job", jobs =>
+            (_, _, cancellation) => jobs.EnqueueAsync(cancellation)
+        ),
+        new Workload<IJobs>("job", "enqueue a job, and complete the oldest", RunJob),
     ];
 
     public LoadOptions Load(int callers, TimeSpan duration) =>
@@ -113,6 +117,13 @@ internal abstract record Workload(string Id, string Title)
     private static LoadGenerator.Operation InsertLine(Orders orders) =>
         (_, _, cancellation) => orders.InsertAsync(new OrderLine(Guid.NewGuid(), orders.RandomId(), 1), cancellation);
 
+    private static LoadGenerator.Operation RunJob(IJobs jobs) =>
+        async (_, _, cancellation) =>
+        {
+            await jobs.EnqueueAsync(cancellation);
+            await jobs.CompleteAsync(cancellation);
+        };
+
     private static byte[] NewKey() =>
         [.. Accounts.RandomColdKey(), .. BitConverter.GetBytes(Random.Shared.NextInt64())];
 
@@ -125,6 +136,6 @@ internal abstract record Workload(string Id, string Title)
             database.TransferAsync(Accounts.RandomHotKey(), Accounts.RandomColdKey(), locks: true, cancellation);
 }
 
-/// <summary>A workload on the accounts, or on the orders.</summary>
+/// <summary>A workload on the accounts, the orders or the jobs.</summary>
 internal sealed record Workload<TData>(string Id, string Title, Func<TData, LoadGenerator.Operation> OperationOn)
     : Workload(Id, Title);

@@ -1,0 +1,41 @@
+using System.Text.Json;
+using Npgsql;
+
+namespace TiKvActors.Benchmarks.Postgres;
+
+/// <summary>Jobs in PostgreSQL. A worker keeps its transaction open while it runs one, so it needs no lease.</summary>
+internal sealed class SqlJobs(NpgsqlDataSource pool) : IJobs
+{
+    private const string Schema = """
+        CREATE TABLE jobs (id bigserial PRIMARY KEY, due timestamptz DEFAULT now(), json text);
+        CREATE INDEX ON jobs (due);
+        """;
+
+    private const string Claim = """
+        DELETE FROM jobs WHERE id = (SELECT id FROM jobs WHERE due <= now() ORDER BY due LIMIT 1 FOR UPDATE SKIP LOCKED)
+        RETURNING json
+        """;
+
+    public async Task CreateAsync(CancellationToken cancellation)
+    {
+        await using var command = pool.CreateCommand(Schema);
+        await command.ExecuteNonQueryAsync(cancellation);
+    }
+
+    public async Task EnqueueAsync(CancellationToken cancellation)
+    {
+        await using var command = pool.CreateCommand("INSERT INTO jobs (json) VALUES ($1)");
+        command.Parameters.Add(new NpgsqlParameter<string> { TypedValue = JsonSerializer.Serialize(Mail.Sample) });
+        await command.ExecuteNonQueryAsync(cancellation);
+    }
+
+    public async Task CompleteAsync(CancellationToken cancellation)
+    {
+        await using var connection = await pool.OpenConnectionAsync(cancellation);
+        await using var transaction = await connection.BeginTransactionAsync(cancellation);
+        await using var command = new NpgsqlCommand(Claim, connection);
+        var json = (string?)await command.ExecuteScalarAsync(cancellation);
+        _ = JsonSerializer.Deserialize<Mail>(json ?? throw new InvalidOperationException("the queue is empty"));
+        await transaction.CommitAsync(cancellation);
+    }
+}
