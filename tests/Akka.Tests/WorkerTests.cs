@@ -85,10 +85,33 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
 
         Assert.Equal([1, 1], attempts);
 
-        Task HangAsync(TikvJob<Mail> job, CancellationToken cancellationToken)
+        // It returns as if it were done.
+        async Task HangAsync(TikvJob<Mail> job, CancellationToken cancellationToken)
         {
             attempts.Enqueue(job.Attempt);
-            return Task.Delay(Timeout.Infinite, cancellationToken);
+            await Task.Delay(Timeout.Infinite, cancellationToken)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    [Fact]
+    public async Task Locked_job_does_not_block_later_ones()
+    {
+        var done = new ConcurrentQueue<string>();
+        await EnqueueAsync("locked");
+        await using var slow = await Transactions.BeginAsync(new() { Pessimistic = true });
+        Assert.False(await _queue.EnqueueAsync(slow, new(""), new() { Id = "locked" }));
+        await StartAsync(NoteAsync, options => options.Concurrency = 1);
+        await EnqueueAsync("later");
+
+        await Eventually.TrueAsync(() => done.Contains("later"), "the later job has run");
+        await slow.CommitAsync();
+        await Eventually.TrueAsync(() => done.Contains("locked"), "the locked job has run");
+
+        Task NoteAsync(TikvJob<Mail> job, CancellationToken cancellationToken)
+        {
+            done.Enqueue(job.Id);
+            return Task.CompletedTask;
         }
     }
 
@@ -112,8 +135,10 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
         Assert.Contains("was rolled back", letters["roll back"].Error);
         Assert.All(letters.Values, letter => Assert.Equal(2, letter.Attempts));
 
-        static Task HandleAsync(TikvJob<Mail> job, CancellationToken cancellationToken) =>
-            job.CompleteAsync(
+        // It ignores the failure of its completion.
+        static async Task HandleAsync(TikvJob<Mail> job, CancellationToken cancellationToken)
+        {
+            var completion = job.CompleteAsync(
                 transaction =>
                 {
                     if (job.Id == "roll back")
@@ -122,6 +147,8 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
                 },
                 cancellationToken: cancellationToken
             );
+            await completion.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
     }
 
     [Fact]
@@ -129,6 +156,7 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
     {
         var delay = TimeSpan.FromMilliseconds(300);
         var starts = new ConcurrentQueue<DateTimeOffset>();
+        var keys = new HashSet<string>();
         await StartAsync(RemindAsync);
         var first = (await shared.Cluster.Client.GetClockAsync()).Time + delay;
         await Transactions.RunAsync(t => _queue.EnqueueAsync(t, new("ada"), new() { Id = "tick", At = first }));
@@ -140,6 +168,7 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
 
         Task RemindAsync(TikvJob<Mail> job, CancellationToken cancellationToken)
         {
+            Assert.True(keys.Add(job.IdempotencyKey));
             starts.Enqueue(DateTimeOffset.UtcNow);
             var next = new JobOptions { Id = job.Id, Delay = starts.Count < 3 ? delay : TimeSpan.FromDays(1) };
             return job.CompleteAsync(t => _queue.EnqueueAsync(t, job.Value, next), null, cancellationToken);
@@ -175,7 +204,7 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
         carts.MultiReference("owner", sessions, cart => cart.IsPaid ? [] : [(cart.Id % 3, cart.Id)], OnDelete.Cascade);
         carts.MultiReference("payer", sessions, cart => cart.IsPaid ? [(cart.Id % 3, cart.Id)] : []);
         var past = DateTimeOffset.UtcNow.AddMinutes(-1);
-        Session[] staying = [new(300, null), new(301, default(DateTimeOffset)), new(302, past.AddHours(1))];
+        Session[] staying = [new(300, null), new(301, DateTimeOffset.MinValue.AddDays(30)), new(302, past.AddHours(1))];
         await Transactions.RunAsync(async transaction =>
         {
             await sessions.BatchPutAsync(
@@ -187,10 +216,15 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
         });
 
         var sweeper = new ExpirySweeper<Session, (int, int)>(Transactions, sessions, byExpiry, NullLogger.Instance);
-        Assert.Equal(2, await sweeper.SweepAsync(default));
+        var unreadable = new TupleKey($"table:{sessions.Name}", 2, "record", 5);
+        var original = await Transactions.GetAsync(unreadable);
+        await Transactions.RunAsync(transaction => transaction.PutAsync(unreadable, "damaged"));
+        Assert.Equal(3, await sweeper.SweepAsync(default));
+        Assert.Equal(0, await sweeper.SweepAsync(default));
+        await Transactions.RunAsync(transaction => transaction.PutAsync(unreadable, original!));
 
         Assert.Equal(
-            [0, 299, 300, 301, 302],
+            [0, 5, 299, 300, 301, 302],
             await sessions.ScanAsync(Transactions).Select(s => s.Id).Order().ToListAsync()
         );
         Assert.Equal([0, 299], await carts.ScanAsync(Transactions).Select(cart => cart.Id).ToListAsync());

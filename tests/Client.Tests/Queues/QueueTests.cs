@@ -7,6 +7,7 @@ namespace TiKvActors.Client.Tests.Queues;
 public sealed class QueueTests : TableTestBase
 {
     private static readonly TimeSpan _lease = TimeSpan.FromSeconds(30);
+    private static readonly ClaimRequest _claim = new(Limit: 100, Skip: 0, After: null, _lease, TimeSpan.FromHours(1));
 
     private readonly TikvQueue<Mail> _queue = new("mail");
 
@@ -48,13 +49,39 @@ public sealed class QueueTests : TableTestBase
         });
 
     [Fact]
+    public void Transaction_that_relies_on_a_waiting_job_conflicts_with_its_claim() =>
+        Time.Run(async () =>
+        {
+            await EnqueueAsync("a");
+            using var late = await Client.BeginAsync();
+            await late.PutAsync("data", "new");
+            Assert.False(await _queue.EnqueueAsync(late, new("a"), new() { Id = "a" }));
+            Assert.Single(await ClaimAsync());
+            await Assert.ThrowsAsync<WriteConflictException>(() => late.CommitAsync());
+        });
+
+    [Fact]
+    public void Claim_takes_fewer_large_jobs_and_a_completion_reads_one_key() =>
+        Time.Run(async () =>
+        {
+            foreach (var _ in Enumerable.Range(0, 5))
+                await Client.RunAsync(transaction => _queue.EnqueueAsync(transaction, new(new string('x', 600_000))));
+            var jobs = await ClaimAsync();
+            Assert.Equal(2, jobs.Count);
+            var requests = await RequestsOfAsync(transaction =>
+                _queue.Store.ChangeAsync(transaction, jobs[0].Id, _ => null, default, jobs[0].Claim)
+            );
+            Assert.Single(requests.Split(' '), request => request.EndsWith("Get"));
+        });
+
+    [Fact]
     public void Jobs_are_claimed_in_the_order_of_their_due_times_and_not_before() =>
         Time.Run(async () =>
         {
             await EnqueueAsync("late", TimeSpan.FromMinutes(5));
             await EnqueueAsync("soon", TimeSpan.FromMinutes(1));
             await EnqueueAsync("never", TimeSpan.MaxValue);
-            var (none, untilNext) = await _queue.Store.ClaimAsync(Client, 9, 0, _lease, default);
+            var (none, untilNext, _) = await _queue.Store.ClaimAsync(Client, _claim, default);
             Assert.Empty(none);
             Assert.Equal(60, untilNext!.Value.TotalSeconds, tolerance: 1);
 
@@ -152,8 +179,7 @@ public sealed class QueueTests : TableTestBase
     private Task<bool> EnqueueAsync(string id, TimeSpan? delay = null) =>
         Client.RunAsync(transaction => _queue.EnqueueAsync(transaction, new(id), new() { Id = id, Delay = delay }));
 
-    private async Task<List<JobRecord>> ClaimAsync() =>
-        (await _queue.Store.ClaimAsync(Client, limit: 100, skip: 0, _lease, default)).Jobs;
+    private async Task<List<JobRecord>> ClaimAsync() => (await _queue.Store.ClaimAsync(Client, _claim, default)).Jobs;
 
     private Task<bool> CompleteAsync(JobRecord job) =>
         Client.RunAsync(transaction => _queue.Store.ChangeAsync(transaction, job.Id, _ => null, default, job.Claim));

@@ -75,7 +75,9 @@ internal static class JobsExample
         public async Task HandleAsync(TikvJob<Mail> job, CancellationToken cancellationToken)
         {
             await server.SendAsync(job.Value, cancellationToken);
-            await job.CompleteAsync(txn => Post.Receipts.InsertAsync(txn, new Receipt(job.Id, job.Value.To)));
+            await job.CompleteAsync(txn =>
+                Post.Receipts.InsertAsync(txn, new Receipt(job.IdempotencyKey, job.Value.To))
+            );
         }
     }
 

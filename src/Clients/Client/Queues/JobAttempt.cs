@@ -1,5 +1,7 @@
 using System.Diagnostics;
+using System.Runtime.ExceptionServices;
 using Microsoft.Extensions.Logging;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Client.Queues;
 
@@ -23,6 +25,7 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
     private readonly SemaphoreSlim _writing = new(1);
 
     private volatile bool _isCompleted;
+    private volatile ExceptionDispatchInfo? _completionFailure;
     private bool _isLost;
 
     public JobRecord Job => job;
@@ -36,10 +39,15 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
         CancelAtLeaseEnd(cancellation, claimedAt);
         var token = cancellation.Token;
         var handling = Task.Run(() => QueueTelemetry.ProcessAsync(Queue, job, () => HandleAsync(token)), stopping);
-        while (!await EndsAsync(handling, worker.Options.RenewalInterval, stopping).ConfigureAwait(false))
+        var renewedAt = claimedAt;
+        while (
+            !await EndsAsync(handling, RestOf(worker.Options.RenewalInterval, renewedAt), stopping)
+                .ConfigureAwait(false)
+        )
         {
             if (stopping.IsCancellationRequested)
                 break;
+            renewedAt = Stopwatch.GetTimestamp();
             await RenewAsync(cancellation, stopping).ConfigureAwait(false);
         }
 
@@ -81,6 +89,11 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
                 throw new InvalidOperationException($"the completion of job {job.Id} of queue {Queue} was rolled back");
             _isCompleted = true;
         }
+        catch (Exception e)
+        {
+            _completionFailure = ExceptionDispatchInfo.Capture(e);
+            throw;
+        }
         finally
         {
             _writing.Release();
@@ -99,6 +112,9 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
         }
     }
 
+    private static TimeSpan RestOf(TimeSpan time, long since) =>
+        Durations.Max(time - Stopwatch.GetElapsedTime(since), TimeSpan.Zero);
+
     private static async Task<bool> EndsAsync(Task task, TimeSpan timeout, CancellationToken cancellation)
     {
         await task.WaitAsync(timeout, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -108,16 +124,16 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
     private async Task HandleAsync(CancellationToken cancellation)
     {
         await worker.Handle(this, cancellation).ConfigureAwait(false);
-        // The work is done, so a shutdown must not prevent its completion.
-        if (!_isCompleted)
-            await CompleteAsync(_ => Task.CompletedTask, options: null, CancellationToken.None).ConfigureAwait(false);
+        if (_isCompleted)
+            return;
+        // A handler that has caught one of these has not done its work.
+        _completionFailure?.Throw();
+        cancellation.ThrowIfCancellationRequested();
+        await CompleteAsync(_ => Task.CompletedTask, options: null, CancellationToken.None).ConfigureAwait(false);
     }
 
-    private void CancelAtLeaseEnd(CancellationTokenSource cancellation, long requestedAt)
-    {
-        var left = worker.Options.LeaseDuration - Stopwatch.GetElapsedTime(requestedAt);
-        cancellation.CancelAfter(left > TimeSpan.Zero ? left : TimeSpan.Zero);
-    }
+    private void CancelAtLeaseEnd(CancellationTokenSource cancellation, long requestedAt) =>
+        cancellation.CancelAfter(RestOf(worker.Options.LeaseDuration, requestedAt));
 
     private async Task RenewAsync(CancellationTokenSource cancellation, CancellationToken stopping)
     {

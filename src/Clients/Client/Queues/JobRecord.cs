@@ -29,6 +29,9 @@ internal sealed record JobRecord(
 
     public JobState State { get; init; }
 
+    /// <summary>Null if the id was generated, and so is unique itself.</summary>
+    public string? IdempotencyKey { get; init; }
+
     /// <summary>Counted when they begin, because one may end with its process.</summary>
     public int Attempts { get; init; }
 

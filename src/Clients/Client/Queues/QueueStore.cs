@@ -2,6 +2,16 @@ using TiKvActors.Client.Tables;
 
 namespace TiKvActors.Client.Queues;
 
+/// <summary>Which jobs a worker asks for.</summary>
+/// <param name="Skip">How many of the oldest ones it leaves to other workers, if there are enough.</param>
+/// <param name="After">It ignores the jobs that were due until then; null for none.</param>
+/// <param name="Patience">How long the commit may take. It waits for any transaction that has locked a job.</param>
+internal sealed record ClaimRequest(int Limit, int Skip, DateTimeOffset? After, TimeSpan Lease, TimeSpan Patience);
+
+/// <param name="UntilNext">If no job was due, the time until the next one is; null if none waits.</param>
+/// <param name="Blocked">If the commit has taken too long, the due time of its last job.</param>
+internal sealed record ClaimResult(List<JobRecord> Jobs, TimeSpan? UntilNext = null, DateTimeOffset? Blocked = null);
+
 /// <summary>
 /// The transactions of one queue. Its table has a record for each job, and an index by state and time. Each change of
 /// a job writes its record, so any two of them conflict. See docs/internals/queues.md. Thread-safe.
@@ -22,7 +32,7 @@ internal sealed class QueueStore
     {
         Name = TableSchema.CheckName(name);
         _jobs = new(TablePrefix + name, job => job.Id) { OwnSerializer = JobRecord.Serializer };
-        _byState = _jobs.Index("state", job => ((int)job.State, job.LeaseEnd ?? job.Due));
+        _byState = _jobs.Index("state", job => ((int)job.State, job.LeaseEnd ?? job.Due, job.Value.Length));
     }
 
     public string Name { get; }
@@ -36,18 +46,13 @@ internal sealed class QueueStore
             ? new QueueStore(name)
             : null;
 
-    /// <param name="mayExist">False if the id is new, which saves a read.</param>
     /// <returns>False if the id is taken.</returns>
-    public async Task<bool> AddAsync(
-        ITransaction transaction,
-        JobRecord job,
-        bool mayExist,
-        CancellationToken cancellation
-    )
+    public async Task<bool> AddAsync(ITransaction transaction, JobRecord job, CancellationToken cancellation)
     {
-        if (!mayExist)
+        // A generated id needs no read. Otherwise the lock keeps a waiting job from running before this commit.
+        if (job.IdempotencyKey is null)
             await _jobs.InsertAsync(transaction, job, cancellation).ConfigureAwait(false);
-        else if (await ReadForUpdateAsync(transaction, job.Id, cancellation).ConfigureAwait(false) is null)
+        else if (await _jobs.LockAsync(transaction, job.Id, wait: null, cancellation).ConfigureAwait(false) is null)
             await _jobs.PutAsync(transaction, job, cancellation).ConfigureAwait(false);
         else
             return false;
@@ -66,7 +71,7 @@ internal sealed class QueueStore
     )
     {
         ArgumentNullException.ThrowIfNull(id);
-        var job = await ReadForUpdateAsync(transaction, id, cancellation).ConfigureAwait(false);
+        var job = await _jobs.LockAsync(transaction, id, wait: null, cancellation).ConfigureAwait(false);
         if (job is null || (claim is not null && job.Claim != claim))
             return false;
         await WriteAsync(transaction, [job], change, cancellation).ConfigureAwait(false);
@@ -95,32 +100,39 @@ internal sealed class QueueStore
         );
 
     /// <summary>Claims the jobs that have been due for the longest time.</summary>
-    /// <param name="skip">How many of them to leave to other workers, if there are enough.</param>
-    /// <returns>The jobs. If there are none, also the time until the next one is due; null if none waits.</returns>
     /// <exception cref="TxnRetryableException">Another worker was faster.</exception>
-    public async Task<(List<JobRecord> Jobs, TimeSpan? UntilNext)> ClaimAsync(
+    public async Task<ClaimResult> ClaimAsync(
         ITransactionClient transactions,
-        int limit,
-        int skip,
-        TimeSpan lease,
+        ClaimRequest request,
         CancellationToken cancellation
     )
     {
         using var transaction = await transactions.BeginAsync(_snapshotIsolation, cancellation).ConfigureAwait(false);
         var now = QueueClock.TimeOf(transaction.StartTimestamp);
-        var due = await ReadAsync(transaction, Until(JobState.Waiting, now), skip + limit, cancellation)
-            .ConfigureAwait(false);
+        var range = Until(JobState.Waiting, now, request.After);
+        var due = await ScanAsync(transaction, range, request.Skip + request.Limit, cancellation).ConfigureAwait(false);
         if (due.Count == 0)
         {
-            var next = await ReadAsync(transaction, After(JobState.Waiting, now), 1, cancellation)
+            var next = await ScanAsync(transaction, After(JobState.Waiting, now), 1, cancellation)
                 .ConfigureAwait(false);
-            return ([], next.FirstOrDefault()?.Due - now);
+            return new ClaimResult([], UntilNext: next.FirstOrDefault()?.Time - now);
         }
 
-        var jobs = FitBatch(due.TakeLast(limit)).ConvertAll(job => job.Start(transaction.StartTimestamp, now + lease));
+        var waiting = await LoadBatchAsync(transaction, due.TakeLast(request.Limit), cancellation)
+            .ConfigureAwait(false);
+        var jobs = waiting.ConvertAll(job => job.Start(transaction.StartTimestamp, now + request.Lease));
         await _jobs.BatchPutAsync(transaction, jobs, cancellation).ConfigureAwait(false);
-        await transaction.CommitAsync(cancellation).ConfigureAwait(false);
-        return (jobs, null);
+        using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        patience.CancelAfter(request.Patience);
+        try
+        {
+            await transaction.CommitAsync(patience.Token).ConfigureAwait(false);
+            return new ClaimResult(jobs);
+        }
+        catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+        {
+            return new ClaimResult([], Blocked: due[^1].Time);
+        }
     }
 
     /// <summary>
@@ -149,9 +161,9 @@ internal sealed class QueueStore
 
         async Task<int> ChangeBatchAsync(ITransaction transaction)
         {
-            var overdue = await ReadAsync(transaction, Until(state, now), MaxBatchJobs, cancellation)
+            var overdue = await ScanAsync(transaction, Until(state, now), MaxBatchJobs, cancellation)
                 .ConfigureAwait(false);
-            var batch = FitBatch(overdue);
+            var batch = await LoadBatchAsync(transaction, overdue, cancellation).ConfigureAwait(false);
             await WriteAsync(transaction, batch, job => change(job, now), cancellation).ConfigureAwait(false);
             return batch.Count;
         }
@@ -166,10 +178,10 @@ internal sealed class QueueStore
     {
         using var snapshot = await transactions.SnapshotAsync(cancellation).ConfigureAwait(false);
         var now = QueueClock.TimeOf(snapshot.Timestamp);
-        var oldest = await ReadAsync(snapshot, Until(JobState.Waiting, now), 1, cancellation).ConfigureAwait(false);
+        var oldest = await ScanAsync(snapshot, Until(JobState.Waiting, now), 1, cancellation).ConfigureAwait(false);
         return new QueueStatus(
             Backlog: await CountAsync(Until(JobState.Waiting, now)).ConfigureAwait(false),
-            OldestDue: now - oldest.FirstOrDefault()?.Due,
+            OldestDue: now - oldest.FirstOrDefault()?.Time,
             Scheduled: await CountAsync(After(JobState.Waiting, now)).ConfigureAwait(false),
             Running: await CountAsync(All(JobState.Running)).ConfigureAwait(false),
             DeadLetters: await CountAsync(All(JobState.Dead)).ConfigureAwait(false)
@@ -190,7 +202,8 @@ internal sealed class QueueStore
 
     private static TupleRange All(JobState state) => new((int)state);
 
-    private static TupleRange Until(JobState state, DateTimeOffset now) => new((int)state) { Before = now.AddTicks(1) };
+    private static TupleRange Until(JobState state, DateTimeOffset now, DateTimeOffset? after = null) =>
+        new((int)state) { From = after?.AddTicks(1), Before = now.AddTicks(1) };
 
     private static TupleRange After(JobState state, DateTimeOffset now) => new((int)state) { From = now.AddTicks(1) };
 
@@ -200,31 +213,46 @@ internal sealed class QueueStore
         return QueueClock.TimeOf(snapshot.Timestamp);
     }
 
-    /// <summary>Returns as many of the first jobs as one transaction should write, and at least one.</summary>
-    private static List<JobRecord> FitBatch(IEnumerable<JobRecord> jobs)
-    {
-        var batch = new List<JobRecord>();
-        var bytes = 0;
-        foreach (var job in jobs.TakeWhile(_ => bytes < MaxBatchBytes))
-        {
-            batch.Add(job);
-            bytes += job.Value.Length;
-        }
-
-        return batch;
-    }
-
-    private ValueTask<List<JobRecord>> ReadAsync(
-        ITransactionalReader reader,
+    /// <summary>Reads only the index, so that its caller can pass over jobs of any size.</summary>
+    private ValueTask<List<Entry>> ScanAsync(
+        IKeyReader reader,
         TupleRange range,
         int limit,
         CancellationToken cancellation
-    ) => _byState.ScanAsync(reader, range, new ScanOptions { Limit = limit }, cancellation).ToListAsync(cancellation);
+    ) =>
+        reader
+            .ScanAsync(_byState.KeysOf(range), new ScanOptions { Limit = limit }, cancellation)
+            .Select(pair => TupleKey.FromBytes(pair.Key))
+            .Select(key => new Entry(
+                key.Get<DateTimeOffset>(^3),
+                key.Get<int>(^2),
+                key.Get<TupleKey>(^1).Get<string>(0)
+            ))
+            .ToListAsync(cancellation);
 
-    private Task<JobRecord?> ReadForUpdateAsync(ITransaction transaction, string id, CancellationToken cancellation) =>
-        TableTransaction.Of(transaction).Transaction.IsPessimistic
-            ? _jobs.LockAsync(transaction, id, wait: null, cancellation)
-            : _jobs.GetAsync(transaction, id, cancellation);
+    /// <summary>Reads as many of the first jobs as one transaction should write, and at least one.</summary>
+    private async Task<List<JobRecord>> LoadBatchAsync(
+        ITransaction transaction,
+        IEnumerable<Entry> entries,
+        CancellationToken cancellation
+    )
+    {
+        var ids = new List<string>();
+        var bytes = 0;
+        foreach (var entry in entries.TakeWhile(_ => bytes < MaxBatchBytes))
+        {
+            ids.Add(entry.Id);
+            bytes += entry.Bytes;
+        }
+
+        if (ids.Count == 0)
+            return [];
+        var jobs = await _jobs.BatchGetAsync(transaction, ids, cancellation).ConfigureAwait(false);
+        return [.. ids.Zip(jobs, (id, job) => job ?? throw Damaged(id))];
+
+        InvalidDataException Damaged(string id) =>
+            new($"job {id} of queue {Name} is in the index, but its record was deleted directly");
+    }
 
     private async Task WriteAsync(
         ITransaction transaction,
@@ -241,4 +269,6 @@ internal sealed class QueueStore
             await write.ConfigureAwait(false);
         }
     }
+
+    private sealed record Entry(DateTimeOffset Time, int Bytes, string Id);
 }

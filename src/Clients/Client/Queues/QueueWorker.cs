@@ -10,8 +10,8 @@ internal sealed class QueueWorker(WorkerContext worker) : IBackgroundLoop
 {
     private const string LeaseEnded = "the worker has died or lost its connection, so its lease has ended";
 
-    /// <summary>The most batches among which a claim chooses, to avoid those of other workers.</summary>
-    private const int MaxSpread = 8;
+    /// <summary>The most jobs that a claim skips, to avoid those of other workers.</summary>
+    private const int MaxSpread = 1024;
 
     /// <summary>How often a worker with free slots looks for jobs, at most. Without a watch, it polls so.</summary>
     private static readonly TimeSpan _shortestPause = TimeSpan.FromMilliseconds(25);
@@ -21,8 +21,15 @@ internal sealed class QueueWorker(WorkerContext worker) : IBackgroundLoop
 
     private static readonly TimeSpan _pauseAfterError = TimeSpan.FromSeconds(1);
 
+    private static readonly TimeSpan _shortestPatience = TimeSpan.FromSeconds(1);
+
+    /// <summary>How long claims ignore the jobs of a claim that was blocked.</summary>
+    private static readonly TimeSpan _blockTime = TimeSpan.FromSeconds(5);
+
     private readonly SemaphoreSlim _freeSlots = new(worker.Options.Concurrency);
-    private int _spread = 1;
+    private int _spread;
+    private TimeSpan _patience = _shortestPatience;
+    private (DateTimeOffset Due, long At)? _blocked;
 
     public async Task RunAsync(CancellationToken stopping)
     {
@@ -58,30 +65,46 @@ internal sealed class QueueWorker(WorkerContext worker) : IBackgroundLoop
     {
         await _freeSlots.WaitAsync(stopping).ConfigureAwait(false);
         _freeSlots.Release();
-        var limit = Math.Min(_freeSlots.CurrentCount, QueueStore.MaxBatchJobs);
-        var skip = Random.Shared.Next(_spread) * limit;
         var claimedAt = Stopwatch.GetTimestamp();
-        List<JobRecord> jobs;
-        TimeSpan? untilNext;
+        if (await TryClaimAsync(stopping).ConfigureAwait(false) is not { Blocked: null } claim)
+            return;
+        foreach (var job in claim.Jobs)
+            _ = RunInSlotAsync(job, claimedAt, stopping);
+        if (claim.Jobs.Count > 0)
+            return;
+        var longest = Durations.Min(
+            claim.UntilNext ?? _longestPause,
+            _blocked is null ? _longestPause : _shortestPatience
+        );
+        await changes.WaitAsync(Durations.Min(_shortestPause, longest), longest, stopping).ConfigureAwait(false);
+    }
+
+    /// <summary>Claims jobs for the free slots, and adapts to other workers, to locks and to a slow cluster.</summary>
+    /// <returns>Null if another worker was faster.</returns>
+    private async Task<ClaimResult?> TryClaimAsync(CancellationToken stopping)
+    {
+        var began = Stopwatch.GetTimestamp();
+        if (_blocked is { At: var at } && Stopwatch.GetElapsedTime(at) > _blockTime)
+            _blocked = null;
+        var limit = Math.Min(_freeSlots.CurrentCount, QueueStore.MaxBatchJobs);
+        var skip = Random.Shared.Next(_spread + 1);
+        var request = new ClaimRequest(limit, skip, _blocked?.Due, worker.Options.LeaseDuration, _patience);
         try
         {
-            (jobs, untilNext) = await worker
-                .Store.ClaimAsync(worker.Client.Transactions, limit, skip, worker.Options.LeaseDuration, stopping)
+            var claim = await worker
+                .Store.ClaimAsync(worker.Client.Transactions, request, stopping)
                 .ConfigureAwait(false);
+            _spread = _spread * 3 / 4;
+            _patience = Durations.Max(_shortestPatience, 2 * Stopwatch.GetElapsedTime(began));
+            if (claim.Blocked is { } due)
+                _blocked = (due, Stopwatch.GetTimestamp());
+            return claim;
         }
         catch (TxnRetryableException)
         {
-            _spread = Math.Min(2 * _spread, MaxSpread);
-            return;
+            _spread = Math.Min(4 * Math.Max(_spread, limit), MaxSpread);
+            return null;
         }
-
-        _spread = Math.Max(_spread - 1, 1);
-        foreach (var job in jobs)
-            _ = RunInSlotAsync(job, claimedAt, stopping);
-        if (jobs.Count > 0)
-            return;
-        var longest = Durations.Min(untilNext ?? _longestPause, _longestPause);
-        await changes.WaitAsync(Durations.Min(_shortestPause, longest), longest, stopping).ConfigureAwait(false);
     }
 
     private async Task RunInSlotAsync(JobRecord job, long claimedAt, CancellationToken stopping)

@@ -7,9 +7,9 @@ public interface IJobHandler<T>
     where T : notnull
 {
     /// <summary>
-    /// Runs one attempt. If it returns, the job is completed. If it throws, the job is retried later. The same job may
-    /// run again, even at the same time, so only the writes in <see cref="TikvJob{T}.CompleteAsync"/> happen exactly
-    /// once.
+    /// Runs one attempt. If it returns before its token is cancelled, the job is completed. If it throws, the job is
+    /// retried later. The same job may run again, even at the same time, so only the writes in
+    /// <see cref="TikvJob{T}.CompleteAsync"/> happen exactly once.
     /// </summary>
     /// <param name="cancellationToken">Cancelled when the application stops, or the worker loses the job.</param>
     Task HandleAsync(TikvJob<T> job, CancellationToken cancellationToken);
@@ -30,8 +30,11 @@ public sealed class TikvJob<T>
     /// <summary>The object that was enqueued.</summary>
     public T Value { get; }
 
-    /// <summary>The same in all attempts, so other systems can recognize a repetition by it.</summary>
+    /// <summary>The job's <see cref="JobOptions.Id"/>, which a later job may have again; or a generated one.</summary>
     public string Id => _attempt.Job.Id;
+
+    /// <summary>The same in all attempts, and in no other job. Other systems can recognize a repetition by it.</summary>
+    public string IdempotencyKey => _attempt.Job.IdempotencyKey ?? Id;
 
     /// <summary>1 for the first attempt. Those that a shutdown has interrupted don't count.</summary>
     public int Attempt => _attempt.Job.Attempts;

@@ -29,6 +29,7 @@ public sealed class TikvQueue<T>
     /// <summary>Adds a job, if the transaction commits.</summary>
     /// <returns>
     /// False if a job with this <see cref="JobOptions.Id"/> is waiting, running or a dead letter. It stays as it is.
+    /// Only a waiting one is certain to see the transaction's writes; reschedule it if you depend on that.
     /// </returns>
     /// <exception cref="InvalidRequestException">The job has more than 1 MiB, or the options are invalid.</exception>
     public async Task<bool> EnqueueAsync(
@@ -54,10 +55,13 @@ public sealed class TikvQueue<T>
         {
             var traceParent = Activity.Current is { IdFormat: ActivityIdFormat.W3C } span ? span.Id : null;
             var due = await QueueClock.DueAsync(transaction, options, cancellationToken).ConfigureAwait(false);
-            var id = options?.Id ?? $"{Guid.CreateVersion7():N}";
-            var record = new JobRecord(id, due, payload) { TraceParent = traceParent };
-            var mayExist = options?.Id is not null;
-            return await Store.AddAsync(transaction, record, mayExist, cancellationToken).ConfigureAwait(false);
+            var unique = $"{Guid.CreateVersion7():N}";
+            var record = new JobRecord(options?.Id ?? unique, due, payload)
+            {
+                IdempotencyKey = options?.Id is null ? null : unique,
+                TraceParent = traceParent,
+            };
+            return await Store.AddAsync(transaction, record, cancellationToken).ConfigureAwait(false);
         }
     }
 

@@ -19,12 +19,20 @@ internal sealed class BackgroundLoops(IEnumerable<IBackgroundLoop> loops) : IHos
     private readonly CancellationTokenSource _stopping = new();
     private Task _running = Task.CompletedTask;
 
+    /// <summary>False in a host that only starts and stops its services, such as the old WebHost.</summary>
+    private bool _hasPhases;
+
     public static IServiceCollection Add(IServiceCollection services, Func<IServiceProvider, IBackgroundLoop> create) =>
         services.AddSingleton(create).AddHostedService<BackgroundLoops>();
 
-    public Task StartingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+    public Task StartingAsync(CancellationToken cancellationToken)
+    {
+        _hasPhases = true;
+        return Task.CompletedTask;
+    }
 
-    public Task StartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+    public Task StartAsync(CancellationToken cancellationToken) =>
+        _hasPhases ? Task.CompletedTask : StartedAsync(cancellationToken);
 
     public Task StartedAsync(CancellationToken cancellationToken)
     {
@@ -40,7 +48,8 @@ internal sealed class BackgroundLoops(IEnumerable<IBackgroundLoop> loops) : IHos
             await _running.ConfigureAwait(false);
     }
 
-    public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+    public Task StopAsync(CancellationToken cancellationToken) =>
+        _hasPhases ? Task.CompletedTask : StoppingAsync(cancellationToken);
 
     public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 

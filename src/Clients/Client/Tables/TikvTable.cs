@@ -167,7 +167,7 @@ public sealed class TikvTable<T, TKey>
     /// Declares when records expire. <see cref="TikvExpiryServices.AddTikvExpiry"/> deletes them afterwards. Until
     /// then, reads return them. An existing table needs <see cref="TikvIndex{T}.BuildAsync"/>.
     /// </summary>
-    /// <param name="expires">Returns the time. Null or the type's default: never.</param>
+    /// <param name="expires">Returns the time. Null, or a time before the year 1900: never.</param>
     /// <returns>The index <c>expiry</c>, by UTC time. It spans all partitions.</returns>
     /// <exception cref="InvalidOperationException">The table is in use already.</exception>
     public TikvIndex<T> Expiry(Func<T, DateTimeOffset?> expires)
@@ -181,8 +181,8 @@ public sealed class TikvTable<T, TKey>
     public TikvIndex<T> Expiry(Func<T, DateTime?> expires)
     {
         ArgumentNullException.ThrowIfNull(expires);
-        // Records that are older than their member have its default, and must not all be deleted.
-        var times = Untyped<DateTime>(record => expires(record) is { Ticks: > 0 } time ? [time] : []);
+        // Records that are older than their member have its default, or a time computed from that.
+        var times = Untyped<DateTime>(record => expires(record) is { Year: >= 1900 } time ? [time] : []);
         var index = Declare(new IndexSchema(_schema, "expiry", typeof(DateTime), times, isExpiry: true));
         ExpiryIndex = new(index, partition: []);
         return ExpiryIndex;

@@ -1,7 +1,5 @@
-using System.Diagnostics;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Client.Services;
-using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Client.Tables;
 
@@ -22,15 +20,20 @@ internal sealed partial class ExpirySweeper<T, TKey>(
 
     private static readonly TimeSpan _interval = TimeSpan.FromSeconds(10);
 
+    private static readonly TimeSpan _retryInterval = TimeSpan.FromMinutes(10);
+
+    /// <summary>Sweeps begin here while undeletable records precede it, so that those don't delay the others.</summary>
+    private DateTime? _from;
+
+    private DateTime _nextRetry;
+
     public async Task RunAsync(CancellationToken stopping)
     {
         while (!stopping.IsCancellationRequested)
         {
-            var began = Stopwatch.GetTimestamp();
-            var hasLeftRecords = false;
             try
             {
-                hasLeftRecords = await SweepAsync(stopping).ConfigureAwait(false) > 0;
+                await SweepAsync(stopping).ConfigureAwait(false);
             }
             catch (Exception e)
             {
@@ -38,9 +41,7 @@ internal sealed partial class ExpirySweeper<T, TKey>(
                     LogFailure(table.Name, e.Message);
             }
 
-            // Each sweep tries those records again, which must not keep the cluster busy.
-            var pause = hasLeftRecords ? Durations.Max(_interval, Stopwatch.GetElapsedTime(began)) : _interval;
-            await Task.Delay(pause, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(_interval, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -53,12 +54,15 @@ internal sealed partial class ExpirySweeper<T, TKey>(
         var call = await context.StartReadAsync("reading the clock", cancellation).ConfigureAwait(false);
         // Timestamps stay ahead once a clock was ahead, so they would delete records early.
         var clock = await context.GetClockAsync(call).ConfigureAwait(false);
-        var expired = new TupleRange { Before = clock.Time.UtcDateTime };
+        var now = clock.Time.UtcDateTime;
+        if (now >= _nextRetry)
+            _from = null;
+        var expired = new TupleRange { From = _from, Before = now };
         var limit = MaxBatchRecords;
         var refused = 0L;
         string? firstReason = null;
         string? position = null;
-        Page<T>? page = null;
+        Page<Pair>? page = null;
         while (true)
         {
             try
@@ -66,9 +70,12 @@ internal sealed partial class ExpirySweeper<T, TKey>(
                 await catalog.RunAsync(DeleteBatchAsync, cancellation).ConfigureAwait(false);
                 limit = Math.Min(2 * limit, MaxBatchRecords);
             }
-            catch (Exception e) when (e is ReferenceViolationException or TxnTooLargeException)
+            catch (Exception e)
+                when (e is ReferenceViolationException or TxnTooLargeException or UnreadableValueException
+                    && page is not null
+                )
             {
-                limit = Math.Max(page!.Items.Count / 2, 1);
+                limit = Math.Max(page.Items.Count / 2, 1);
                 if (page.Items.Count > 1)
                     continue;
                 refused++;
@@ -80,20 +87,28 @@ internal sealed partial class ExpirySweeper<T, TKey>(
                 break;
         }
 
-        if (firstReason is not null)
-            LogRefused(refused, table.Name, firstReason);
+        if (firstReason is null)
+            return 0;
+        LogRefused(refused, table.Name, firstReason);
+        if (_from is null)
+            _nextRetry = now + _retryInterval;
+        _from = now;
         return refused;
 
         async Task DeleteBatchAsync(ITransaction transaction)
         {
             var options = new ScanOptions { Limit = limit };
-            page = await byExpiry
+            // The entries say where to continue, even if their records can't be read.
+            page = await transaction
+                .ScanPageAsync(byExpiry.KeysOf(expired), position, options, cancellation)
+                .ConfigureAwait(false);
+            var records = await byExpiry
                 .PageAsync(transaction, expired, position, options, cancellation)
                 .ConfigureAwait(false);
             // Even an empty write would create the table.
-            if (page.Items.Count > 0)
+            if (records.Items.Count > 0)
                 await table
-                    .BatchDeleteAsync(transaction, page.Items.Select(table.KeyOf), cancellation)
+                    .BatchDeleteAsync(transaction, records.Items.Select(table.KeyOf), cancellation)
                     .ConfigureAwait(false);
         }
     }
