@@ -8,7 +8,12 @@ namespace TiKvActors.Persistence.Plugins;
 
 /// <summary>A stored event at its offset in an index.</summary>
 /// <param name="ReadEvents">Deserializes and adapts it. That gives no event if it was deleted, and may throw.</param>
-internal sealed record IndexedEvent(long Offset, Pointer Pointer, Func<IEnumerable<EventEnvelope>> ReadEvents);
+internal sealed record IndexedEvent(
+    long Offset,
+    Pointer Pointer,
+    bool IsDeleted,
+    Func<IEnumerable<EventEnvelope>> ReadEvents
+);
 
 /// <summary>Produces the results of queries, page by page. Thread-safe.</summary>
 /// <param name="refreshInterval">
@@ -40,7 +45,7 @@ internal sealed class JournalQueries(PluginTables store, EventAdapters adapters,
         IndexedEvent ToEntry(long position, Pointer pointer, EventRow? row)
         {
             var own = new QueryOffset(position, pointer.Stamp).Value;
-            return new IndexedEvent(own, pointer, () =>
+            return new IndexedEvent(own, pointer, IsDeleted: row is null, () =>
                 row is null ? [] : Envelopes(own, pointer.PersistenceId, pointer.SequenceNr, row)
             );
         }

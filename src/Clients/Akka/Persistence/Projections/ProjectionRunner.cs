@@ -128,6 +128,8 @@ internal sealed partial class ProjectionRunner(
         {
             _state = await store.HandleAsync(_state, HandleAllAsync, cancellation).ConfigureAwait(false);
             _pause = _firstPause;
+            if (Array.FindAll(batch, entry => entry.IsDeleted) is [{ Pointer: var first }, ..] deleted)
+                LogDeleted(store.Name, deleted.Length, first.SequenceNr, first.PersistenceId);
         }
         catch (Exception e) when (e is not ProjectionMovedException && !cancellation.IsCancellationRequested)
         {
@@ -153,4 +155,11 @@ internal sealed partial class ProjectionRunner(
 
     [LoggerMessage(2, LogLevel.Error, "Projection {Name} has stopped, and keeps trying to continue")]
     private partial void LogStopped(string name, Exception error);
+
+    [LoggerMessage(
+        3,
+        LogLevel.Warning,
+        "Projection {Name} has missed {Count} deleted events, the first of which was {SequenceNr} of {PersistenceId}"
+    )]
+    private partial void LogDeleted(string name, int count, long sequenceNr, string persistenceId);
 }
