@@ -43,7 +43,7 @@ public sealed class AzureStorageTests : IAsyncLifetime
     }
 
     [Theory]
-    [InlineData("", "without https needs AZURE_STORAGE_KEY")]
+    [InlineData("", "without https, needs AZURE_STORAGE_KEY")]
     [InlineData("not Base64!", "AZURE_STORAGE_KEY is not an account's key")]
     public async Task Unusable_credentials_are_explained(string key, string expected)
     {

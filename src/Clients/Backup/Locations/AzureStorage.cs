@@ -153,6 +153,10 @@ internal sealed partial class AzureStorage : IBackupStorage
     [GeneratedRegex(@"^[a-z0-9]{3,24}\z")]
     private static partial Regex AccountName();
 
+    /// <summary>Only these hosts get a token, because it is valid for all accounts of its identity.</summary>
+    [GeneratedRegex(@"\.blob\.(core\.(windows\.net|chinacloudapi\.cn|usgovcloudapi\.net)|storage\.azure\.net)\z")]
+    private static partial Regex AzureHost();
+
     private BlobContainerClient Connect(Uri container, string account, string? key)
     {
         var options = new BlobClientOptions
@@ -165,9 +169,11 @@ internal sealed partial class AzureStorage : IBackupStorage
             },
         };
         if (string.IsNullOrEmpty(key))
-            return container.Scheme == "https"
+            return container.Scheme == "https" && AzureHost().IsMatch(container.Host)
                 ? new BlobContainerClient(container, _defaultCredential.Value, options)
-                : throw new AuthenticationFailedException($"an endpoint without https needs {KeyVariable}");
+                : throw new AuthenticationFailedException(
+                    $"an endpoint outside Azure, or without https, needs {KeyVariable}"
+                );
         return Base64.IsValid(key)
             ? new BlobContainerClient(container, new StorageSharedKeyCredential(account, key), options)
             : throw new AuthenticationFailedException($"{KeyVariable} is not an account's key, which is in Base64");
