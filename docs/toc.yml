@@ -2,6 +2,7 @@
   items:
     - href: start/getting-started.md
     - href: start/cluster.md
+    - href: start/switching.md
 - name: Concepts
   items:
     - href: concepts/overview.md
@@ -12,6 +13,7 @@
     - href: coding/dotnet.md
     - href: coding/tables.md
     - href: coding/table-changes.md
+    - href: coding/jobs.md
     - href: coding/patterns.md
     - href: coding/applications.md
     - href: coding/instances.md
@@ -64,6 +66,7 @@
     - href: internals/health.md
     - href: internals/serializable.md
     - href: internals/tables.md
+    - href: internals/queues.md
     - href: internals/lock-waits.md
     - href: internals/sst-files.md
     - href: internals/backup.md

@@ -36,11 +36,28 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     }
 
     [Fact]
-    public async Task README_leads_from_a_new_web_project_to_an_indexed_record_in_fifteen_lines()
+    public async Task README_runs_a_table_and_a_job_in_one_process()
     {
-        var program = File.ReadAllText(Path.Combine(Checkout.Root, "README.md")).Split("```csharp\n")[1].Split("```")[
-            0
-        ];
+        var offset = Ports.FreeOffset();
+        var ports =
+            $"{{ node.DataDirectory = \"data\"; node.Port = {2551 + offset}; node.ClientPortOffset = {offset}; }}";
+        var program = Examples.Page.Read("README.md").Blocks.Single().Code;
+        await feed.RunAsync(
+            "dotnet new web -o readme --no-restore && dotnet add readme package TiKvActors.Hosting --prerelease"
+        );
+        File.WriteAllText(feed.File("readme/Program.cs"), program.Replace("node.DataDirectory = \"data\"", ports));
+        await using var web = await feed.StartAsync("readme", "--urls http://127.0.0.1:0");
+        using var http = new HttpClient { BaseAddress = await UrlOfAsync(web) };
+        const string User = """{"id":1,"email":"ada@example.org"}""";
+        (await http.PostAsJsonAsync("/", JsonElement.Parse(User))).EnsureSuccessStatusCode();
+        Assert.Equal(User, await http.GetStringAsync("/ada@example.org"));
+        await web.PrintsAsync("Welcome, ada@example.org!");
+    }
+
+    [Fact]
+    public async Task Getting_started_leads_from_a_new_web_project_to_an_indexed_record_in_fifteen_lines()
+    {
+        var program = Examples.Page.Read("docs/start/getting-started.md").Blocks.Last().Code;
         Assert.InRange(2 + program.Split('\n', StringSplitOptions.RemoveEmptyEntries).Length, 3, 15);
         await feed.RunAsync(
             "dotnet new web -o hello --no-restore && cd hello && dotnet add package TiKvActors.Client --prerelease"

@@ -13,9 +13,11 @@ public sealed partial class CodeBlockTests
     private static readonly (string Page, string Text, string Reason)[] _exceptions =
     [
         ("README.md", "WebApplication.CreateBuilder", "PackageTests builds and runs it from the page"),
+        ("docs/start/getting-started.md", "WebApplication.CreateBuilder", "PackageTests runs it from the page"),
         ("docs/operating/tls.md", "tikv.tls", "TlsTests and WalkthroughTests start nodes with it from the page"),
         ("docs/operating/access.md", "\"caller\"", "AccessExampleTests compares it with a line of a real audit log"),
         ("docs/coding/clients.md", "txnkv.NewClient", "run by hand with v2.0.7, because the tests need no Go"),
+        ("docs/coding/dotnet.md", "AddExecutable", "run by hand with 13.6.5, because the tests need no Aspire"),
         ("docs/coding/sql.md", "cluster-ssl-ca", "run by hand, because the tests need no TiDB"),
     ];
 
@@ -29,7 +31,6 @@ public sealed partial class CodeBlockTests
         ("_application.Place", "node => node.DataDirectory = \"data\""),
         ("bucket", "\"s3://backups/shop\""),
         ("sqlReadJournal", "system.ReadJournalFor<SqlReadJournal>(SqlReadJournal.Identifier)"),
-        ("clock.GetUtcNow()", "DateTimeOffset.UtcNow"),
         ("console.", "Console."),
     ];
 

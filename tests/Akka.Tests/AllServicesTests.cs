@@ -11,23 +11,19 @@ using TiKvActors.Persistence;
 
 namespace TiKvActors.Akka.Tests;
 
-/// <summary>
-/// Runs the README's examples. CodeBlockTests in Repository.Tests compares the marked text with the page.
-/// </summary>
+/// <summary>Runs persistence, locks and the cache in one application.</summary>
 [Collection(nameof(SharedCluster))]
-public sealed class ReadmeTests(SharedCluster shared)
+public sealed class AllServicesTests(SharedCluster shared)
 {
     [Fact]
-    public async Task Examples_of_persistence_locks_and_the_cache_run()
+    public async Task Persistence_locks_and_the_cache_share_one_client()
     {
         var builder = Microsoft.Extensions.Hosting.Host.CreateEmptyApplicationBuilder(null);
         var endpoint = shared.Cluster.ConnectionString;
-        // begin
         builder.Services.AddTikvClient(endpoint); // or AddTikvNode, for a node in this process
         builder.Services.AddAkka("shop", akka => akka.WithTikvPersistence());
         builder.Services.AddTikvLocks();
         builder.Services.AddTikvCache();
-        // end
         var host = builder.Build();
         await host.StartAsync();
         await using var app = new Application(host);
