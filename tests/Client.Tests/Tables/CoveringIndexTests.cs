@@ -73,6 +73,18 @@ public sealed class CoveringIndexTests : TableTestBase
             Assert.Equal(Enumerable.Repeat(ulong.MaxValue, gets), versions);
         });
 
+    /// <summary>A look-up sees this state if the record changes between its two gets. A snapshot never does.</summary>
+    [Fact]
+    public void Lookup_uses_a_snapshot_if_the_record_no_longer_has_the_value() =>
+        Time.Run(async () =>
+        {
+            var blog = new Blog();
+            await PutAsync(blog.Posts, new Post(1, "fig"));
+            var key = new TupleKey("table:post", "record", 0, 1);
+            await Client.RunAsync(t => t.PutAsync(key, Client.Serializer.Serialize(new Post(1, "pear"))));
+            await Assert.ThrowsAsync<UnreadableValueException>(() => blog.BySlug.GetAsync(Client, "fig"));
+        });
+
     [Fact]
     public void Lookup_notices_an_index_that_another_program_has_dropped() =>
         Time.Run(async () =>
