@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using System.Text.Json.Serialization;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -120,6 +121,8 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
     {
         var renamed = new TikvQueue<OlderMail>(_queue.Name);
         await Transactions.RunAsync(transaction => renamed.EnqueueAsync(transaction, new("ada"), new() { Id = "old" }));
+        var longer = new TikvQueue<LongerMail>(_queue.Name);
+        await Transactions.RunAsync(transaction => longer.EnqueueAsync(transaction, new("ada", Removed: 7)));
         foreach (var id in new[] { "throw", "roll back", "fine" })
             await EnqueueAsync(id);
         await StartAsync(HandleAsync, options =>
@@ -255,7 +258,13 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
         return host;
     }
 
-    private sealed record Mail(string To);
+    private sealed record Mail(string To)
+    {
+        [JsonIgnore]
+        public int Removed { get; init; }
+    }
+
+    private sealed record LongerMail(string To, int Removed);
 
     private sealed record OlderMail(string Recipient);
 

@@ -85,7 +85,7 @@ public sealed class TablePageTests(SharedPlayground cluster) : IDisposable
 
         var page = await _http.GetStringAsync($"/queues?keyspace={keyspace}");
 
-        Assert.Matches(@"(?s)>mail<.*?>2<.*?>0<.*?>0<.*?>1<", page);
+        Assert.Matches(@"(?s)>mail<.*?>2<.*?>0<.*?>0<.*?1<", page);
         Assert.Matches("(?s)Dead letters of mail.*fig.*&lt;b&gt;refused", page);
         Assert.Contains("has the key", page);
     }

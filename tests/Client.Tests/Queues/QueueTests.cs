@@ -112,6 +112,7 @@ public sealed class QueueTests : TableTestBase
 
             Time.Pass(2 * _lease);
             var next = Assert.Single(await ClaimAsync());
+            Assert.Equal(cause == "expire", next.IdempotencyKey == lost.IdempotencyKey);
             Assert.False(await CompleteAsync(lost));
             Assert.True(await CompleteAsync(next));
         });

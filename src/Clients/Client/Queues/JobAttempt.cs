@@ -13,7 +13,17 @@ internal sealed record WorkerContext(
     TikvWorkerOptions Options,
     Func<JobAttempt, CancellationToken, Task> Handle,
     ILogger Log
-);
+)
+{
+    /// <param name="job">The job as it was while it ran.</param>
+    public void LogFailure(JobRecord job, Exception failure)
+    {
+        if (job.Attempts < Options.MaxAttempts)
+            Log.AttemptFailed(job.Id, Store.Name, job.Attempts, failure);
+        else
+            Log.DeadLetter(job.Id, Store.Name, job.Attempts, failure);
+    }
+}
 
 /// <summary>Runs the handler of a claimed job, renews its lease meanwhile, and stores the outcome.</summary>
 internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
@@ -170,13 +180,10 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
     private async Task FailAsync(Exception failure)
     {
         var isHeld = await TryChangeAsync("record the failure of", Fail, CancellationToken.None).ConfigureAwait(false);
-        var isLast = job.Attempts >= worker.Options.MaxAttempts;
         if (isHeld == false)
-            worker.Log.JobLost(job.Id, Queue, failure.Message);
-        else if (isLast)
-            worker.Log.DeadLetter(job.Id, Queue, job.Attempts, failure);
+            worker.Log.JobLost(job.Id, Queue);
         else
-            worker.Log.AttemptFailed(job.Id, Queue, job.Attempts, failure);
+            worker.LogFailure(job, failure);
 
         JobRecord Fail(JobRecord stored, DateTimeOffset now) =>
             stored.Fail($"{failure}", now, worker.Options, Random.Shared.NextDouble());

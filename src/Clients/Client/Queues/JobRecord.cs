@@ -29,7 +29,7 @@ internal sealed record JobRecord(
 
     public JobState State { get; init; }
 
-    /// <summary>Null if the id was generated, and so is unique itself.</summary>
+    /// <summary>Null for a generated id, which is unique itself.</summary>
     public string? IdempotencyKey { get; init; }
 
     /// <summary>Counted when they begin, because one may end with its process.</summary>
@@ -59,7 +59,14 @@ internal sealed record JobRecord(
     /// <summary>Undoes <see cref="Start"/>. The job keeps its place.</summary>
     public JobRecord HandBack() => Enter(JobState.Waiting, Due) with { Attempts = Attempts - 1 };
 
-    public JobRecord Reschedule(DateTimeOffset due) => Enter(JobState.Waiting, due) with { Attempts = 0, Error = null };
+    /// <summary>A running job may do its work once more, so it gets a new idempotency key.</summary>
+    public JobRecord Reschedule(DateTimeOffset due) =>
+        Enter(JobState.Waiting, due) with
+        {
+            Attempts = 0,
+            Error = null,
+            IdempotencyKey = State == JobState.Running ? $"{Id}@{Claim}" : IdempotencyKey,
+        };
 
     /// <param name="random">From 0 to 1.</param>
     public JobRecord Fail(string error, DateTimeOffset now, TikvWorkerOptions options, double random)

@@ -139,12 +139,14 @@ internal sealed class QueueStore
     /// Changes the dead letters, or the running jobs whose leases have ended, as of the beginning of the call.
     /// </summary>
     /// <param name="change">Gets a record and the time. Returns it in another state, or null to delete it.</param>
+    /// <param name="report">Gets each job as it was, once its change is committed.</param>
     /// <returns>The number of changed jobs.</returns>
     public async Task<long> ChangeOverdueAsync(
         ITransactionClient transactions,
         JobState state,
         Func<JobRecord, DateTimeOffset, JobRecord?> change,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        Action<JobRecord>? report = null
     )
     {
         var now = await NowAsync(transactions, cancellation).ConfigureAwait(false);
@@ -154,18 +156,19 @@ internal sealed class QueueStore
             var changed = await transactions
                 .RunAsync(ChangeBatchAsync, _snapshotIsolation, cancellation)
                 .ConfigureAwait(false);
-            if (changed == 0)
+            if (changed.Count == 0)
                 return total;
-            total += changed;
+            total += changed.Count;
+            changed.ForEach(job => report?.Invoke(job));
         }
 
-        async Task<int> ChangeBatchAsync(ITransaction transaction)
+        async Task<List<JobRecord>> ChangeBatchAsync(ITransaction transaction)
         {
             var overdue = await ScanAsync(transaction, Until(state, now), MaxBatchJobs, cancellation)
                 .ConfigureAwait(false);
             var batch = await LoadBatchAsync(transaction, overdue, cancellation).ConfigureAwait(false);
             await WriteAsync(transaction, batch, job => change(job, now), cancellation).ConfigureAwait(false);
-            return batch.Count;
+            return batch;
         }
     }
 

@@ -45,20 +45,17 @@ internal static partial class QueueTelemetry
     [LoggerMessage(2, LogLevel.Error, "Job {Id} of queue {Queue} is a dead letter after {Attempts} attempts")]
     public static partial void DeadLetter(this ILogger log, string id, string queue, int attempts, Exception error);
 
-    [LoggerMessage(3, LogLevel.Warning, "Job {Id} of queue {Queue} no longer belongs to this worker: {Reason}")]
-    public static partial void JobLost(this ILogger log, string id, string queue, string reason);
+    [LoggerMessage(
+        3,
+        LogLevel.Warning,
+        "Job {Id} of queue {Queue} was cancelled or rescheduled while it ran, or its lease has ended"
+    )]
+    public static partial void JobLost(this ILogger log, string id, string queue);
 
     [LoggerMessage(4, LogLevel.Error, "The handler of job {Id} of queue {Queue} has failed after completing it")]
     public static partial void FailedAfterCompletion(this ILogger log, string id, string queue, Exception error);
 
-    [LoggerMessage(
-        5,
-        LogLevel.Warning,
-        "{Count} jobs of queue {Queue} count as failed, because their leases have ended"
-    )]
-    public static partial void Abandoned(this ILogger log, long count, string queue);
-
-    [LoggerMessage(6, LogLevel.Warning, "Could not {Step} of queue {Queue}: {Reason}")]
+    [LoggerMessage(5, LogLevel.Warning, "Could not {Step} of queue {Queue}: {Reason}")]
     public static partial void StepFailed(this ILogger log, string step, string queue, string reason);
 
     private static Counter<long> NewCounter(string name, string description) =>

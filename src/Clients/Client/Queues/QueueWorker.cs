@@ -8,7 +8,8 @@ namespace TiKvActors.Client.Queues;
 /// <summary>Claims a queue's jobs for its free slots, and fails those whose workers have died.</summary>
 internal sealed class QueueWorker(WorkerContext worker) : IBackgroundLoop
 {
-    private const string LeaseEnded = "the worker has died or lost its connection, so its lease has ended";
+    private const string LeaseEnded =
+        "the lease has ended: the worker has died, has lost its connection, or took too long for CompleteAsync";
 
     /// <summary>The most jobs that a claim skips, to avoid those of other workers.</summary>
     private const int MaxSpread = 1024;
@@ -123,14 +124,14 @@ internal sealed class QueueWorker(WorkerContext worker) : IBackgroundLoop
 
     private async Task RecoverAsync(CancellationToken stopping)
     {
-        var abandoned = await worker
-            .Store.ChangeOverdueAsync(worker.Client.Transactions, JobState.Running, Fail, stopping)
+        await worker
+            .Store.ChangeOverdueAsync(worker.Client.Transactions, JobState.Running, Fail, stopping, Report)
             .ConfigureAwait(false);
-        if (abandoned > 0)
-            worker.Log.Abandoned(abandoned, worker.Store.Name);
         await Task.Delay(worker.Options.RenewalInterval, stopping).ConfigureAwait(false);
 
         JobRecord Fail(JobRecord job, DateTimeOffset now) =>
             job.Fail(LeaseEnded, now, worker.Options, Random.Shared.NextDouble());
+
+        void Report(JobRecord job) => worker.LogFailure(job, new TimeoutException(LeaseEnded));
     }
 }

@@ -33,7 +33,7 @@ public sealed class TikvJob<T>
     /// <summary>The job's <see cref="JobOptions.Id"/>, which a later job may have again; or a generated one.</summary>
     public string Id => _attempt.Job.Id;
 
-    /// <summary>The same in all attempts, and in no other job. Other systems can recognize a repetition by it.</summary>
+    /// <summary>The same in all attempts, and in no other job. Other systems can ignore repetitions by it.</summary>
     public string IdempotencyKey => _attempt.Job.IdempotencyKey ?? Id;
 
     /// <summary>1 for the first attempt. Those that a shutdown has interrupted don't count.</summary>

@@ -67,7 +67,7 @@ public sealed class TikvQueue<T>
 
     /// <summary>
     /// Gives a job a new due time, and all its attempts again. That also retries a dead letter. If the job is running,
-    /// its worker loses it.
+    /// its worker loses it, and it gets a new <see cref="TikvJob{T}.IdempotencyKey"/>.
     /// </summary>
     /// <param name="delay">From now on, by the cluster's clock.</param>
     /// <returns>False if there is no such job.</returns>

@@ -66,7 +66,9 @@ public static class TikvQueueServices
         {
             throw new InvalidDataException(
                 $"job {job.Id} cannot be read as {typeof(T).Name}: {e.Message.TrimEnd('.')}. "
-                    + "The class must keep each stored member, under its JSON name, while older jobs remain",
+                    + "If a newer program has enqueued it, upgrade this worker. If the class has changed, give a "
+                    + "renamed member [JsonPropertyName], keep a removed one with [JsonIgnore], and don't require "
+                    + "a new one",
                 e
             );
         }
