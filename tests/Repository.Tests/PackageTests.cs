@@ -112,6 +112,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             unreadable: Thursday 2030-01-31
             deleted: 1, left: 0
             table: Offer { Title = Fig, Cents = 90, Day = Friday }
+            job: Product { Name = Plum, Cents = 30 }
 
             """,
             await feed.RunAsync($"{name}/out/{name} {feed.Endpoint} {name}")

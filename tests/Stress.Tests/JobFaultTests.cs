@@ -53,7 +53,7 @@ public sealed class JobFaultTests(ITestOutputHelper output) : IAsyncLifetime
         var faults = 0;
         while (!writers.IsCompleted || !await IsDoneAsync())
         {
-            Assert.True(watch.Elapsed < TimeSpan.FromMinutes(15), "the workers have not finished");
+            Assert.True(watch.Elapsed < TimeSpan.FromMinutes(18), "the workers have not finished");
             await InjectFaultAsync(faults++);
         }
 

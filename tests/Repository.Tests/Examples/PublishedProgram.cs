@@ -31,11 +31,16 @@ internal static class PublishedProgram
         );
         // end
         builder.Services.AddTikvLocks().AddTikvCache().AddLogging().AddDataProtection().PersistKeysToTikv();
+        var queue = new TikvQueue<Product>("delivery");
+        builder.Services.AddTikvWorker<Product, Courier>(queue);
         using var host = builder.Build();
         await host.StartAsync();
         await UseServicesAsync(host.Services);
-        await UseTuplesAsync(host.Services.GetRequiredService<TikvClient>().Transactions);
-        await UseTablesAsync(host.Services.GetRequiredService<TikvClient>().Transactions);
+        var transactions = host.Services.GetRequiredService<ITikvClient>().Transactions;
+        await UseTuplesAsync(transactions);
+        await UseTablesAsync(transactions);
+        await transactions.RunAsync(transaction => queue.EnqueueAsync(transaction, new("Plum", 30)));
+        Console.WriteLine($"job: {await Courier.Delivered.Task.WaitAsync(TimeSpan.FromMinutes(1))}");
         await host.StopAsync();
     }
 
@@ -143,6 +148,18 @@ internal static class PublishedProgram
 internal sealed record Product(string Name, int Cents);
 
 internal sealed record Offer(string Title, long Cents, DayOfWeek Day);
+
+internal sealed class Courier : IJobHandler<Product>
+{
+    public static TaskCompletionSource<Product> Delivered { get; } =
+        new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    public async Task HandleAsync(TikvJob<Product> job, CancellationToken cancellationToken)
+    {
+        await job.CompleteAsync(_ => Task.CompletedTask, options: null, cancellationToken);
+        Delivered.SetResult(job.Value);
+    }
+}
 
 [JsonSerializable(typeof(Offer))]
 // begin
