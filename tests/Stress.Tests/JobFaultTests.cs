@@ -109,7 +109,7 @@ public sealed class JobFaultTests(ITestOutputHelper output) : IAsyncLifetime
         }
     }
 
-    /// <summary>Starts the workers that have died, for some time.</summary>
+    /// <summary>Spaces the faults: lets the workers run for a time, and restarts those that die meanwhile.</summary>
     private async Task RunWorkersAsync(TimeSpan time)
     {
         for (var watch = Stopwatch.StartNew(); watch.Elapsed < time; await Task.Delay(200))

@@ -206,7 +206,7 @@ internal sealed partial class AzureStorage : IBackupStorage
         }
         finally
         {
-            // In a node, this may be a socket's I/O thread, which must not block.
+            // The SDK may finish on the thread that polls a node's sockets. Move the caller off it, as it may block.
             await Task.Yield();
         }
     }

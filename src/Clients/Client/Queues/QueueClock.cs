@@ -15,7 +15,7 @@ internal static class QueueClock
     public static DateTimeOffset TimeOf(ulong timestamp) =>
         DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)timestamp));
 
-    /// <summary>Returns when a job is due. One whose time has passed queues behind the others.</summary>
+    /// <summary>Returns a job's due time. A time in the past becomes now, so the job overtakes no other.</summary>
     /// <exception cref="InvalidRequestException">The options have two times.</exception>
     public static async Task<DateTimeOffset> DueAsync(
         ITransaction transaction,

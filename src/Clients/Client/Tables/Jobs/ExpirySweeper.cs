@@ -22,7 +22,10 @@ internal sealed partial class ExpirySweeper<T, TKey>(
 
     private static readonly TimeSpan _retryInterval = TimeSpan.FromMinutes(10);
 
-    /// <summary>Sweeps begin here while undeletable records precede it, so that those don't delay the others.</summary>
+    /// <summary>
+    /// The earliest expiry time that a sweep looks at; null for no limit. It skips the records that an earlier sweep
+    /// could not delete, until <see cref="_nextRetry"/>.
+    /// </summary>
     private DateTime? _from;
 
     private DateTime _nextRetry;
