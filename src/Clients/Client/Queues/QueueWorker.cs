@@ -96,7 +96,9 @@ internal sealed class QueueWorker(WorkerContext worker) : IBackgroundLoop
                 .Store.ClaimAsync(worker.Client.Transactions, request, stopping)
                 .ConfigureAwait(false);
             _spread = _spread * 3 / 4;
-            _patience = Durations.Max(_shortestPatience, 2 * Stopwatch.GetElapsedTime(began));
+            // An empty claim commits nothing, so it doesn't show how slow commits are.
+            if (claim.Jobs.Count > 0 || claim.Blocked is not null)
+                _patience = Durations.Max(_shortestPatience, 2 * Stopwatch.GetElapsedTime(began));
             if (claim.Blocked is { } due)
                 _blocked = (due, Stopwatch.GetTimestamp());
             return claim;
