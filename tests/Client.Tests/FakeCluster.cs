@@ -373,6 +373,20 @@ internal sealed partial class FakeCluster : ITransport
                         }),
                     },
                 };
+            case GetTimelineRequest:
+                return new GetTimelineResponse
+                {
+                    Header = header,
+                    Timeline = new()
+                    {
+                        Eras =
+                        {
+                            new Era { Id = 1, Begin = 1 },
+                        },
+                    },
+                    WindowEnd = ulong.MaxValue,
+                    Time = (Time ?? TimeProvider.System).GetUtcNow().ToUnixTimeMilliseconds(),
+                };
             default:
                 throw new NotSupportedException(request.Descriptor.FullName);
         }

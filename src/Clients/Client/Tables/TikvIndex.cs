@@ -13,8 +13,6 @@ namespace TiKvActors.Client;
 public class TikvIndex<T>
     where T : class
 {
-    private const int EntriesPerRequest = 256;
-
     /// <summary>The encoded partition that <see cref="In"/> has chosen; otherwise empty.</summary>
     private readonly List<object?> _partition;
 
@@ -53,11 +51,20 @@ public class TikvIndex<T>
     )
     {
         using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
-        var scan = view.ScanAsync(KeysOf(range), options, cancellationToken);
-        await foreach (var entries in scan.Chunk(EntriesPerRequest).ConfigureAwait(false))
+        var scan = view.ScanAsync(KeysOf(range), options, cancellationToken).ConfigureAwait(false);
+        await using var cursor = scan.GetAsyncEnumerator();
+        var count = RecordBatches.FirstCount;
+        while (true)
         {
-            foreach (var row in await view.LoadAsync(Schema, entries, cancellationToken).ConfigureAwait(false))
+            var entries = new List<Pair>();
+            while (entries.Count < count && await cursor.MoveNextAsync())
+                entries.Add(cursor.Current);
+            if (entries.Count == 0)
+                yield break;
+            var rows = await view.LoadAsync(Schema, entries, cancellationToken).ConfigureAwait(false);
+            foreach (var row in rows)
                 yield return (T)row.Record;
+            count = RecordBatches.CountAfter(rows);
         }
     }
 
@@ -121,6 +128,17 @@ public class TikvIndex<T>
         IProgress<TableReport>? progress = null,
         CancellationToken cancellationToken = default
     ) => NewJob(transactions, progress, cancellationToken).VerifyAsync(Schema, repair);
+
+    /// <summary>Reads the records of entries that the transaction has scanned.</summary>
+    internal async Task<List<Row>> LoadAsync(
+        ITransaction transaction,
+        IReadOnlyList<Pair> entries,
+        CancellationToken cancellation
+    )
+    {
+        using var view = await OpenAsync(transaction, cancellation).ConfigureAwait(false);
+        return await view.LoadAsync(Schema, entries, cancellation).ConfigureAwait(false);
+    }
 
     private protected ValueTask<TableReader> OpenAsync(ITransactionalReader reader, CancellationToken cancellation) =>
         TableReader.OpenAsync(reader, Schema.Table, Schema, cancellation);

@@ -16,8 +16,6 @@ internal sealed partial class ExpirySweeper<T, TKey>(
     where T : class
     where TKey : notnull
 {
-    private const int MaxBatchRecords = 128;
-
     private static readonly TimeSpan _interval = TimeSpan.FromSeconds(10);
 
     private static readonly TimeSpan _retryInterval = TimeSpan.FromMinutes(10);
@@ -61,17 +59,18 @@ internal sealed partial class ExpirySweeper<T, TKey>(
         if (now >= _nextRetry)
             _from = null;
         var expired = new TupleRange { From = _from, Before = now };
-        var limit = MaxBatchRecords;
+        var limit = RecordBatches.FirstCount;
         var refused = 0L;
         string? firstReason = null;
         string? position = null;
         Page<Pair>? page = null;
+        List<Row> rows = [];
         while (true)
         {
             try
             {
                 await catalog.RunAsync(DeleteBatchAsync, cancellation).ConfigureAwait(false);
-                limit = Math.Min(2 * limit, MaxBatchRecords);
+                limit = Math.Min(2 * limit, RecordBatches.CountAfter(rows));
             }
             catch (Exception e)
                 when (e is ReferenceViolationException or TxnTooLargeException or UnreadableValueException
@@ -105,13 +104,11 @@ internal sealed partial class ExpirySweeper<T, TKey>(
             page = await transaction
                 .ScanPageAsync(byExpiry.KeysOf(expired), position, options, cancellation)
                 .ConfigureAwait(false);
-            var records = await byExpiry
-                .PageAsync(transaction, expired, position, options, cancellation)
-                .ConfigureAwait(false);
+            rows = await byExpiry.LoadAsync(transaction, page.Items, cancellation).ConfigureAwait(false);
             // Even an empty write would create the table.
-            if (records.Items.Count > 0)
+            if (rows.Count > 0)
                 await table
-                    .BatchDeleteAsync(transaction, records.Items.Select(table.KeyOf), cancellation)
+                    .BatchDeleteAsync(transaction, rows.Select(row => table.KeyOf((T)row.Record)), cancellation)
                     .ConfigureAwait(false);
         }
     }
