@@ -1,6 +1,5 @@
 using System.Buffers.Text;
 using System.Text.RegularExpressions;
-using System.Web;
 using Azure;
 using Azure.Core;
 using Azure.Identity;
@@ -30,24 +29,19 @@ internal sealed partial class AzureStorage : IBackupStorage
     /// </exception>
     public AzureStorage(string url, string? key = null)
     {
-        if (
-            !Uri.TryCreate(url, UriKind.Absolute, out var uri)
-            || uri is not { Host.Length: > 0, UserInfo: "", Fragment: "", Port: -1 }
-        )
+        var location = BucketUrl.TryParse(url, "account", "endpoint") ?? throw Malformed();
+        var account = location.Parameters["account"] ?? "";
+        if (!AccountName().IsMatch(account))
             throw Malformed();
-        var query = HttpUtility.ParseQueryString(uri.Query);
-        var account = query["account"] ?? "";
-        if (!AccountName().IsMatch(account) || query.AllKeys.Any(name => name is not ("account" or "endpoint")))
-            throw Malformed();
-        var endpoint = query["endpoint"] ?? $"https://{account}.blob.core.windows.net";
+        var endpoint = location.Parameters["endpoint"] ?? $"https://{account}.blob.core.windows.net";
         if (
-            !Uri.TryCreate($"{endpoint.TrimEnd('/')}/{uri.Host}", UriKind.Absolute, out var container)
+            !Uri.TryCreate($"{endpoint.TrimEnd('/')}/{location.Bucket}", UriKind.Absolute, out var container)
             || container is not { Scheme: "http" or "https", UserInfo: "", Query: "", Fragment: "" }
         )
             throw new InvalidRequestException("the endpoint of an Azure location is the URL of the account's blobs");
 
-        _name = uri.Host;
-        _prefix = Uri.UnescapeDataString(uri.AbsolutePath).Trim('/') is { Length: > 0 } prefix ? prefix + "/" : "";
+        _name = location.Bucket;
+        _prefix = location.Prefix;
         _container = new(() => Connect(container, account, key ?? Environment.GetEnvironmentVariable(KeyVariable)));
     }
 

@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
-using System.Web;
 using Amazon;
 using Amazon.Runtime;
 using Amazon.S3;
@@ -28,11 +27,7 @@ internal sealed class S3Storage : IBackupStorage
     /// </exception>
     public S3Storage(string url, AWSCredentials? credentials = null)
     {
-        if (
-            !Uri.TryCreate(url, UriKind.Absolute, out var uri)
-            || uri is not { Host.Length: > 0, UserInfo: "", Fragment: "", Port: -1 }
-            || HttpUtility.ParseQueryString(uri.Query).AllKeys.Any(name => name is not ("endpoint" or "region"))
-        )
+        if (BucketUrl.TryParse(url, "endpoint", "region") is not { } location)
         {
             throw new InvalidRequestException(
                 "an S3 location is s3://BUCKET/PREFIX, with at most the parameters endpoint=URL and region=NAME. "
@@ -40,11 +35,10 @@ internal sealed class S3Storage : IBackupStorage
                     + "or the machine's role"
             );
         }
-        var query = HttpUtility.ParseQueryString(uri.Query);
 
-        _bucket = uri.Host;
-        _prefix = Uri.UnescapeDataString(uri.AbsolutePath).Trim('/') is { Length: > 0 } prefix ? prefix + "/" : "";
-        var config = Configure(query["endpoint"], query["region"]);
+        _bucket = location.Bucket;
+        _prefix = location.Prefix;
+        var config = Configure(location.Parameters["endpoint"], location.Parameters["region"]);
         _s3 = credentials is null ? new AmazonS3Client(config) : new AmazonS3Client(credentials, config);
     }
 
