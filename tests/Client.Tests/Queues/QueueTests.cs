@@ -1,5 +1,7 @@
+using Microsoft.Extensions.Logging.Abstractions;
 using TiKvActors.Client.Queues;
 using TiKvActors.Client.Tests.Tables;
+using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tests.Queues;
 
@@ -144,6 +146,37 @@ public sealed class QueueTests : TableTestBase
                 }
             }
         });
+
+    [Fact]
+    public async Task Worker_claims_a_job_although_each_commit_takes_longer_than_it_first_waits()
+    {
+        var slowCluster = new FakeCluster();
+        await using var client = await slowCluster.ConnectAsync();
+        await client.Transactions.RunAsync(transaction => _queue.EnqueueAsync(transaction, new("a")));
+        slowCluster.OnKv = async (_, request, _, attempt) =>
+        {
+            if (request is PrewriteRequest)
+                await Task.Delay(TimeSpan.FromSeconds(1.3), attempt);
+            return null;
+        };
+        var started = new TaskCompletionSource<JobRecord>(TaskCreationOptions.RunContinuationsAsynchronously);
+        var worker = new QueueWorker(new(client, _queue.Store, new(), HandleAsync, NullLogger.Instance));
+        using var stopping = new CancellationTokenSource();
+
+        var running = worker.RunAsync(stopping.Token);
+
+        var job = await started.Task.WaitAsync(TimeSpan.FromSeconds(30));
+        Assert.Equal(1, job.Attempts);
+        await stopping.CancelAsync();
+        await running;
+
+        Task HandleAsync(JobAttempt attempt, CancellationToken cancellation)
+        {
+            slowCluster.OnKv = null;
+            started.SetResult(attempt.Job);
+            return Task.CompletedTask;
+        }
+    }
 
     [Theory]
     [InlineData(1, 0, 5)]
