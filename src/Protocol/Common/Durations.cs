@@ -21,6 +21,10 @@ internal static partial class Durations
 
     public static TimeSpan Max(TimeSpan a, TimeSpan b) => a > b ? a : b;
 
+    /// <summary>Returns what is left of a wait, which may be infinite. It is never negative otherwise.</summary>
+    public static TimeSpan Remaining(TimeSpan wait, TimeSpan elapsed) =>
+        wait == Timeout.InfiniteTimeSpan ? wait : Max(wait - elapsed, TimeSpan.Zero);
+
     /// <summary>Writes a time in the largest unit that divides it, or else in whole milliseconds.</summary>
     public static string Text(TimeSpan time)
     {

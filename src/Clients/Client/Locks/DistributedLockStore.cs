@@ -105,7 +105,7 @@ internal sealed partial class DistributedLockStore(
     {
         using var snapshot = await client.Transactions.SnapshotAsync(cancellationToken).ConfigureAwait(false);
         var record = Parse(await snapshot.GetAsync(_key, cancellationToken).ConfigureAwait(false));
-        return Array.Find(record.Holders, holder => holder.Expires > TimeOf(snapshot.Timestamp));
+        return Array.Find(record.Holders, holder => holder.Expires > TimestampLayout.TimeOf(snapshot.Timestamp));
     }
 
     [LoggerMessage(1, LogLevel.Warning, "Could not {Step} the lock \"{Name}\": {Reason}")]
@@ -171,10 +171,17 @@ internal sealed partial class DistributedLockStore(
             {
                 var requestedAt = LeaseClockReading.Read(options.TimeProvider);
                 var before = Parse(await transaction.GetAsync(_key, cancellationToken).ConfigureAwait(false));
-                var after = step(before, (long)transaction.ReadTimestamp, TimeOf(transaction.ReadTimestamp));
+                var after = step(
+                    before,
+                    (long)transaction.ReadTimestamp,
+                    TimestampLayout.TimeOf(transaction.ReadTimestamp)
+                );
                 if (ReferenceEquals(after, before))
                     return null;
-                if (after.Holders.Length > 0 || after.WriterWaitsUntil > TimeOf(transaction.ReadTimestamp))
+                if (
+                    after.Holders.Length > 0
+                    || after.WriterWaitsUntil > TimestampLayout.TimeOf(transaction.ReadTimestamp)
+                )
                     await transaction
                         .PutAsync(
                             _key,
@@ -206,9 +213,6 @@ internal sealed partial class DistributedLockStore(
             throw new InvalidDataException($"the key {_key} is not a lock: give the locks another KeyPrefix", e);
         }
     }
-
-    private static DateTimeOffset TimeOf(ulong timestamp) =>
-        DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)timestamp));
 
     private delegate DistributedLockState Step(DistributedLockState record, long token, DateTimeOffset now);
 }

@@ -123,7 +123,7 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
     }
 
     private static TimeSpan RestOf(TimeSpan time, long since) =>
-        Durations.Max(time - Stopwatch.GetElapsedTime(since), TimeSpan.Zero);
+        Durations.Remaining(time, Stopwatch.GetElapsedTime(since));
 
     private static async Task<bool> EndsAsync(Task task, TimeSpan timeout, CancellationToken cancellation)
     {

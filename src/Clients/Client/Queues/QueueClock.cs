@@ -12,9 +12,6 @@ internal static class QueueClock
 {
     private static readonly TimeSpan _maxDelay = TimeSpan.FromDays(365_000);
 
-    public static DateTimeOffset TimeOf(ulong timestamp) =>
-        DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)timestamp));
-
     /// <summary>Returns a job's due time. A time in the past becomes now, so the job overtakes no other.</summary>
     /// <exception cref="InvalidRequestException">The options have two times.</exception>
     public static async Task<DateTimeOffset> DueAsync(
@@ -32,7 +29,8 @@ internal static class QueueClock
             delay = at - (await context.GetClockAsync(call).ConfigureAwait(false)).Time;
         // The estimate needs no request. It can be late, so a delayed job would start early.
         if (delay <= TimeSpan.Zero)
-            return TimeOf(await context.ApproximateNowAsync(call).ConfigureAwait(false));
-        return TimeOf(await context.TimestampAsync(call).ConfigureAwait(false)) + Durations.Min(delay, _maxDelay);
+            return TimestampLayout.TimeOf(await context.ApproximateNowAsync(call).ConfigureAwait(false));
+        var now = await context.TimestampAsync(call).ConfigureAwait(false);
+        return TimestampLayout.TimeOf(now) + Durations.Min(delay, _maxDelay);
     }
 }

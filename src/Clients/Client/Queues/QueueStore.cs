@@ -1,4 +1,5 @@
 using TiKvActors.Client.Tables;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Client.Queues;
 
@@ -91,7 +92,7 @@ internal sealed class QueueStore
                 ChangeAsync(
                     transaction,
                     claimed.Id,
-                    job => change(job, QueueClock.TimeOf(transaction.ReadTimestamp)),
+                    job => change(job, TimestampLayout.TimeOf(transaction.ReadTimestamp)),
                     cancellation,
                     claimed.Claim
                 ),
@@ -108,7 +109,7 @@ internal sealed class QueueStore
     )
     {
         using var transaction = await transactions.BeginAsync(_snapshotIsolation, cancellation).ConfigureAwait(false);
-        var now = QueueClock.TimeOf(transaction.StartTimestamp);
+        var now = TimestampLayout.TimeOf(transaction.StartTimestamp);
         var range = Until(JobState.Waiting, now, request.After);
         var due = await ScanAsync(transaction, range, request.Skip + request.Limit, cancellation).ConfigureAwait(false);
         if (due.Count == 0)
@@ -180,7 +181,7 @@ internal sealed class QueueStore
     )
     {
         using var snapshot = await transactions.SnapshotAsync(cancellation).ConfigureAwait(false);
-        var now = QueueClock.TimeOf(snapshot.Timestamp);
+        var now = TimestampLayout.TimeOf(snapshot.Timestamp);
         var oldest = await ScanAsync(snapshot, Until(JobState.Waiting, now), 1, cancellation).ConfigureAwait(false);
         return new QueueStatus(
             Backlog: await CountAsync(Until(JobState.Waiting, now)).ConfigureAwait(false),
@@ -213,7 +214,7 @@ internal sealed class QueueStore
     private static async Task<DateTimeOffset> NowAsync(ITransactionClient transactions, CancellationToken cancellation)
     {
         using var snapshot = await transactions.SnapshotAsync(cancellation).ConfigureAwait(false);
-        return QueueClock.TimeOf(snapshot.Timestamp);
+        return TimestampLayout.TimeOf(snapshot.Timestamp);
     }
 
     /// <summary>Reads only the index, so that its caller can pass over jobs of any size.</summary>

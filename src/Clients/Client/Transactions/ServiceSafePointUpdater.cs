@@ -68,7 +68,7 @@ internal sealed class ServiceSafePointUpdater(
     /// </summary>
     public bool MayBeCollected(ulong timestamp)
     {
-        var began = DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)timestamp));
+        var began = TimestampLayout.TimeOf(timestamp);
         return AgeOf(timestamp) >= Options.RegisterAfter
             || environment.Time.GetUtcNow() - began >= Options.RegisterAfter;
     }

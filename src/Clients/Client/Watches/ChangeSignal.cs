@@ -1,3 +1,5 @@
+using TiKvActors.Protocol.Common;
+
 namespace TiKvActors.Client.Watches;
 
 /// <summary>
@@ -35,10 +37,7 @@ internal sealed class ChangeSignal(ITikvClient client, KeyRange range, TimeProvi
 
     public void Dispose() => _end.Cancel();
 
-    private TimeSpan RestOf(TimeSpan wait, long since) =>
-        wait == Timeout.InfiniteTimeSpan
-            ? wait
-            : TimeSpan.FromTicks(Math.Max(0, (wait - time.GetElapsedTime(since)).Ticks));
+    private TimeSpan RestOf(TimeSpan wait, long since) => Durations.Remaining(wait, time.GetElapsedTime(since));
 
     private async Task WatchAsync()
     {
