@@ -35,24 +35,51 @@ public sealed class ProjectionTests(SharedCluster shared)
         Assert.Equal(new ProjectionStatus(0, null), await projection.GetStatusAsync());
     }
 
+    [Fact]
+    public async Task Rebuild_is_refused_while_an_instance_with_other_code_would_run_it()
+    {
+        var (old, _) = await StartAsync();
+        await old.Entity("a").PersistAsync(Red("a"), new Tagged("b", ["blue"]));
+        await TextIsAsync("a");
+        var (upgraded, services) = await StartAsync(tag: "blue");
+        await using var disposal = upgraded;
+        var projection = services.GetRequiredKeyedService<TikvProjection>(_model.Name);
+
+        var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => projection.RebuildAsync());
+
+        Assert.Contains("(tag red, build ", refusal.Message);
+        await old.DisposeAsync();
+        await projection.RebuildAsync();
+        await TextIsAsync("b");
+    }
+
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Failing_event_stops_the_projection_visibly_until_it_can_be_applied(bool commits)
+    [InlineData("throw", "poison")]
+    [InlineData("commit", "the handler must not commit")]
+    [InlineData("roll back", "the handler must not commit")]
+    [InlineData("hang", "The operation has timed out")]
+    public async Task Failing_event_stops_the_projection_visibly_until_it_can_be_applied(string fault, string error)
     {
         _model.Apply = async (transaction, text) =>
         {
-            if (text == "c")
-                await (commits ? transaction.CommitAsync() : throw new IOException("poison"));
+            if (text != "c")
+                return text;
+            if (fault == "throw")
+                throw new IOException("poison");
+            if (fault == "roll back")
+                transaction.RollBack();
+            else
+                await (fault == "commit" ? transaction.CommitAsync() : new TaskCompletionSource().Task);
             return text;
         };
         var (app, services) = await StartAsync();
         await using var disposal = app;
+        services.GetRequiredKeyedService<ProjectionRunner>(_model.Name).EventTimeout = TimeSpan.FromSeconds(2);
         await app.Entity("a").PersistAsync(Red("a"), Red("b"), Red("c"), Red("d"));
 
         await Eventually.TrueAsync(async () => (await CheckAsync()).Status == HealthStatus.Degraded, "it has stopped");
         var health = await CheckAsync();
-        Assert.StartsWith("stopped: event 3 of a cannot be applied", health.Description);
+        Assert.StartsWith($"stopped: event 3 of a cannot be applied: {error}", health.Description);
         Assert.Equal(2L, health.Data["lag"]);
         await TextIsAsync("ab");
 
@@ -86,13 +113,13 @@ public sealed class ProjectionTests(SharedCluster shared)
             $"the read model is {expected}"
         );
 
-    private async Task<(Application, IServiceProvider)> StartAsync()
+    private async Task<(Application, IServiceProvider)> StartAsync(string tag = "red")
     {
         var host = new HostBuilder()
             .ConfigureServices(services =>
                 services
                     .AddSingleton(_model)
-                    .AddTikvProjection<Handler>(_model.Name, "red")
+                    .AddTikvProjection<Handler>(_model.Name, tag)
                     .AddTikvClient(shared.Cluster.ConnectionString)
                     .AddAkka("shop", akka => akka.WithTikvPersistence(_journal))
             )

@@ -14,11 +14,13 @@ namespace TiKvActors.Persistence.Projections;
 /// Applies the events of a tag while this instance leads. After any failure it begins again with the stored state. The
 /// election only keeps the instances from doing the same work.
 /// </summary>
+/// <param name="version">Identifies the tag and the handler's code. This instance's name as a leader ends with it.</param>
 internal sealed partial class ProjectionRunner(
     ProjectionStore store,
     TikvElection election,
     Lazy<TikvReadJournal> journal,
     string tag,
+    string version,
     ILogger log
 ) : IBackgroundLoop, IHealthCheck
 {
@@ -31,6 +33,9 @@ internal sealed partial class ProjectionRunner(
 
     /// <summary>The state that this instance has last read or written.</summary>
     private ProjectionState _state = new();
+
+    /// <summary>A handler that takes longer for one event has failed. Otherwise it could hang unnoticed.</summary>
+    public TimeSpan EventTimeout { get; set; } = TimeSpan.FromMinutes(1);
 
     public async Task RunAsync(CancellationToken stopping)
     {
@@ -49,7 +54,16 @@ internal sealed partial class ProjectionRunner(
         }
     }
 
-    public Task RebuildAsync(CancellationToken cancellation) => store.RequestRebuildAsync(cancellation);
+    public async Task RebuildAsync(CancellationToken cancellation)
+    {
+        var leader = await election.GetLeaderAsync(cancellation).ConfigureAwait(false);
+        if (leader is not null && !leader.Owner.EndsWith(version, StringComparison.Ordinal))
+            throw new InvalidOperationException(
+                $"projection {store.Name} runs on {leader.Owner}, which would rebuild it with other code than this "
+                    + $"instance has {version}: wait until the deployment has replaced all instances"
+            );
+        await store.RequestRebuildAsync(cancellation).ConfigureAwait(false);
+    }
 
     public async Task<ProjectionStatus> GetStatusAsync(CancellationToken cancellation)
     {
@@ -71,6 +85,7 @@ internal sealed partial class ProjectionRunner(
 
     private async Task LeadAsync(CancellationToken term)
     {
+        LogLeading(store.Name);
         while (true)
         {
             _state = await store.ReadAsync(term).ConfigureAwait(false);
@@ -145,8 +160,15 @@ internal sealed partial class ProjectionRunner(
         async Task<ProjectionState> HandleAllAsync(ITransaction transaction, IProjectionHandler handler)
         {
             foreach (var envelope in batch.SelectMany(entry => entry.ReadEvents()))
-                await handler.HandleAsync(transaction, envelope, cancellation).ConfigureAwait(false);
-            return _state with { Offset = batch[^1].Offset };
+            {
+                var handling = handler.HandleAsync(transaction, envelope, cancellation);
+                await handling.WaitAsync(EventTimeout, cancellation).ConfigureAwait(false);
+            }
+
+            return _state with
+            {
+                Offset = batch[^1].Offset,
+            };
         }
     }
 
@@ -162,4 +184,7 @@ internal sealed partial class ProjectionRunner(
         "Projection {Name} has missed {Count} deleted events, the first of which was {SequenceNr} of {PersistenceId}"
     )]
     private partial void LogDeleted(string name, int count, long sequenceNr, string persistenceId);
+
+    [LoggerMessage(4, LogLevel.Information, "Projection {Name} now runs on this instance")]
+    private partial void LogLeading(string name);
 }

@@ -100,9 +100,19 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
             {
                 if (!expected.IsAt(await ReadAsync(transaction, cancellation).ConfigureAwait(false)))
                     throw new ProjectionMovedException();
-                var next = await step(transaction).ConfigureAwait(false);
-                await WriteAsync(transaction, next, cancellation).ConfigureAwait(false);
-                return next;
+                try
+                {
+                    var next = await step(transaction).ConfigureAwait(false);
+                    await WriteAsync(transaction, next, cancellation).ConfigureAwait(false);
+                    return next;
+                }
+                catch (InvalidOperationException e) when (!transaction.IsOpen)
+                {
+                    throw new InvalidOperationException(
+                        "the handler must not commit its transaction, roll it back, or catch an error that ends it",
+                        e
+                    );
+                }
             },
             options: null,
             cancellation

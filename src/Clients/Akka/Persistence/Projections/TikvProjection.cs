@@ -12,7 +12,7 @@ public interface IProjectionHandler
 {
     /// <summary>
     /// Applies the next event. Several events may share a transaction, which also stores the offset. If the call
-    /// throws, the projection waits at this event, and keeps trying it.
+    /// throws, or takes more than a minute, the projection waits at this event, and keeps trying it.
     /// </summary>
     Task HandleAsync(ITransaction transaction, EventEnvelope envelope, CancellationToken cancellationToken);
 
@@ -48,6 +48,9 @@ public sealed class TikvProjection
     /// Makes the projection clear its read model, and start again with the journal's first event. Any instance can call
     /// this. It returns once the request is stored, and <see cref="GetStatusAsync"/> shows the progress.
     /// </summary>
+    /// <exception cref="InvalidOperationException">
+    /// The instance that runs the projection has another tag, or another build of the handler's assembly.
+    /// </exception>
     /// <exception cref="TikvException">The cluster is unavailable.</exception>
     public Task RebuildAsync(CancellationToken cancellationToken = default) => _runner.RebuildAsync(cancellationToken);
 }

@@ -64,7 +64,16 @@ public static class TikvProjectionServices
             var client = provider.GetTikvClient(clientName);
             var loggers = provider.GetRequiredService<ILoggerFactory>();
             var lockOptions = provider.GetRequiredService<IOptions<TikvLockOptions>>().Value;
-            var election = new TikvLockProvider(client, lockOptions, loggers).CreateElection($"projection:{name}");
+            var version = $"(tag {tag}, build {typeof(THandler).Module.ModuleVersionId:N})";
+            var locks = new TikvLockProvider(
+                client,
+                lockOptions with
+                {
+                    Owner = $"{lockOptions.Owner} {version}",
+                },
+                loggers
+            );
+            var election = locks.CreateElection($"projection:{name}");
             // The actor system exists only once the application has started.
             var journal = new Lazy<TikvReadJournal>(() =>
                 provider
@@ -72,7 +81,8 @@ public static class TikvProjectionServices
                     .ReadJournalFor<TikvReadJournal>(readJournalId ?? TikvReadJournal.Identifier)
             );
             var store = new ProjectionStore(name, client, provider, typeof(THandler));
-            return new ProjectionRunner(store, election, journal, tag, loggers.CreateLogger("TiKvActors.Persistence"));
+            var log = loggers.CreateLogger("TiKvActors.Persistence");
+            return new ProjectionRunner(store, election, journal, tag, version, log);
         }
     }
 }
