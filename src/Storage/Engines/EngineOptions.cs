@@ -101,7 +101,10 @@ internal static class EngineOptions
             _ => 0.25,
         };
         var bufferBytes = (ulong)(share * settings.WriteBufferBytes);
+        // Scans pass the tombstones of locks until a compaction drops them, and there are few locks to rewrite.
+        var level0Files = family == ColumnFamily.Lock ? 1 : Level0FilesPerCompaction;
         return Family(settings, cache)
+            .SetLevel0FileNumCompactionTrigger(level0Files)
             .SetWriteBufferSize(bufferBytes)
             // Each compaction of level 0 rewrites the whole base level, so that should be no larger than level 0.
             .SetMaxBytesForLevelBase(Level0FilesPerCompaction * bufferBytes)
