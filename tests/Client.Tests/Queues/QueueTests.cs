@@ -77,6 +77,20 @@ public sealed class QueueTests : TableTestBase
         });
 
     [Fact]
+    public void Largest_claim_in_one_region_commits_in_one_phase() =>
+        Time.Run(async () =>
+        {
+            foreach (var _ in Enumerable.Range(0, QueueStore.MaxBatchJobs))
+                await EnqueueAsync($"{Guid.NewGuid():N}");
+            Cluster.KvRequests.Clear();
+
+            Assert.Equal(QueueStore.MaxBatchJobs, (await ClaimAsync()).Count);
+
+            var prewrites = Cluster.KvRequests.Select(sent => sent.Request).OfType<PrewriteRequest>();
+            Assert.True(Assert.Single(prewrites).TryOnePc);
+        });
+
+    [Fact]
     public void Jobs_are_claimed_in_the_order_of_their_due_times_and_not_before() =>
         Time.Run(async () =>
         {

@@ -243,16 +243,22 @@ public class AtomicityTests
 
     /// <summary>A retry in two phases would succeed, but with a new timestamp that no record has.</summary>
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void One_phase_commit_reports_its_true_timestamp_after_a_lost_response_and_a_split(bool isPessimistic) =>
+    [InlineData(false, 1)]
+    [InlineData(true, 1)]
+    [InlineData(false, 3000)] // too long for an async commit
+    [InlineData(true, 3000)]
+    public void One_phase_commit_reports_its_true_timestamp_after_a_lost_response_and_a_split(
+        bool isPessimistic,
+        int keyBytes
+    ) =>
         _time.Run(async () =>
         {
             var link = new FlakyLink(_cluster);
             var client = link.Client.Transactions;
             var transaction = await client.BeginAsync(new TransactionOptions { Pessimistic = isPessimistic });
-            await transaction.PutAsync("a", "new");
-            await transaction.PutAsync("c", "new");
+            await client.GetAsync("locates the region");
+            await transaction.PutAsync(new string('a', keyBytes), "new");
+            await transaction.PutAsync(new string('c', keyBytes), "new");
             link.LosesAnswer = request =>
             {
                 Assert.True(request is PrewriteRequest { TryOnePc: true });

@@ -19,7 +19,9 @@ internal sealed record ClaimResult(List<JobRecord> Jobs, TimeSpan? UntilNext = n
 /// </summary>
 internal sealed class QueueStore
 {
-    public const int MaxBatchJobs = 64;
+    /// <summary>Each job has three keys, and a commit in one phase can have 128 by default.</summary>
+    public const int MaxBatchJobs = 42;
+
     private const string TablePrefix = "queue:";
     private const int MaxBatchBytes = 1 << 20;
 

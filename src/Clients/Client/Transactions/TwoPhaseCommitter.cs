@@ -112,7 +112,7 @@ internal sealed class TwoPhaseCommitter
 
         _hasFewKeys = keys.Count <= MaxAsyncCommitKeys && keyBytes <= MaxAsyncCommitKeyBytes;
         _fitsAsyncCommit = _hasFewKeys && check is null;
-        _mayCommitInPrewrite = _fitsAsyncCommit || FitsValidatedOnePhase();
+        _mayCommitInPrewrite = _fitsAsyncCommit || FitsOnePhase();
     }
 
     /// <summary>The commit honors its lease; null if there is none.</summary>
@@ -191,13 +191,12 @@ internal sealed class TwoPhaseCommitter
     /// </summary>
     private TimeSpan Timeout => _context.Options.CallTimeout * (1 + _items.Count / 10_000 + _bytes / (8 << 20));
 
-    /// <summary>Returns whether all writes and reads seem to be in one region, which can then check the reads.</summary>
-    private bool FitsValidatedOnePhase() =>
-        _hasFewKeys
-        && !IsLarge
-        && _check is { HasFewPointReads: true }
+    /// <summary>Returns whether one request to one region seems to hold all writes, and the reads to check.</summary>
+    private bool FitsOnePhase() =>
+        !IsLarge
+        && _check is null or { HasFewPointReads: true }
         && _context.Router.Cache.Find(_primary) is { } region
-        && _check.IsWithin(region)
+        && _check?.IsWithin(region) != false
         && AllKeys.All(region.Contains);
 
     private async Task<IReadOnlyList<BatchKey>> PrewriteAsync(
