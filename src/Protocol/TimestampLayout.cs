@@ -18,7 +18,7 @@ internal static class TimestampLayout
 
     public static long Physical(long timestamp) => timestamp >> LogicalBits;
 
-    /// <summary>Returns the physical part as a time. It never goes back, so it may be ahead of the wall clock.</summary>
+    /// <summary>Returns the physical part as a time. It may be ahead of the wall clock.</summary>
     public static DateTimeOffset TimeOf(ulong timestamp) =>
         DateTimeOffset.FromUnixTimeMilliseconds(Physical((long)timestamp));
 

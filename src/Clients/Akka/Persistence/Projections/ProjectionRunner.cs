@@ -14,7 +14,7 @@ namespace TiKvActors.Persistence.Projections;
 /// Applies the events of a tag while this instance leads. After any failure it begins again with the stored state. The
 /// election only keeps the instances from doing the same work.
 /// </summary>
-/// <param name="version">Identifies the tag and the handler's code. This instance's name as a leader ends with it.</param>
+/// <param name="version">Identifies the tag and the handler's code. A leader's name ends with it.</param>
 internal sealed partial class ProjectionRunner(
     ProjectionStore store,
     TikvElection election,
