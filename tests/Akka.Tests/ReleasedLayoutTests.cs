@@ -8,7 +8,9 @@ using Microsoft.Extensions.DependencyInjection;
 using TiKvActors.Client;
 using TiKvActors.Client.Caching;
 using TiKvActors.Client.Locks;
+using TiKvActors.Client.Queues;
 using TiKvActors.Persistence;
+using TiKvActors.Persistence.Projections;
 using TiKvActors.Persistence.Rows;
 
 namespace TiKvActors.Akka.Tests;
@@ -59,6 +61,42 @@ public sealed class ReleasedLayoutTests(SharedCluster shared)
         var type = LockJson.Default.DistributedLockState;
         Assert.Equal(Json, JsonSerializer.Serialize(JsonSerializer.Deserialize(Json, type)!, type));
         Assert.Equal(["Exclusive", "Shared", "Upgradeable"], Enum.GetNames<LockMode>());
+    }
+
+    /// <summary>Jobs wait across an upgrade, and workers of two releases share them.</summary>
+    [Fact]
+    public async Task Job_keeps_its_keys_and_its_JSON()
+    {
+        const string Json =
+            """{"id":"a","due":"2020-01-01T00:00:00+00:00","value":{"item":"pear"},"state":"Running","""
+            + """ "idempotencyKey":"k","attempts":2,"claim":7,"leaseEnd":"2020-01-02T00:00:00+00:00","""
+            + """ "error":"failed","traceParent":"t"}""";
+        var queue = new TikvQueue<Order>($"{Guid.NewGuid()}");
+        var transactions = shared.Cluster.Client.Transactions;
+        var job = JobRecord.Serializer.Deserialize<JobRecord>(((TikvBytes)Json).Span)!;
+
+        await transactions.RunAsync(transaction => queue.Store.AddAsync(transaction, job, default));
+
+        var table = $"table:queue:{queue.Name}";
+        var stored = await transactions.GetStringAsync(new TupleKey(table, "record", "a"));
+        Assert.Equal(Json.Replace(" ", ""), stored);
+        var entry = new TupleKey(table, "by:state", 1, job.LeaseEnd!.Value, 15, new TupleKey("a"));
+        Assert.NotNull(await transactions.GetAsync(entry));
+        Assert.Equal(["Waiting", "Running", "Dead"], Enum.GetNames<JobState>());
+    }
+
+    /// <summary>A projection that lost its offset would apply all events again.</summary>
+    [Fact]
+    public async Task Projection_keeps_its_key_and_its_JSON()
+    {
+        const string Json = """{"rebuild":"00000000-0000-0000-0000-000000000001","isClearing":true,"offset":7}""";
+        var client = shared.Cluster.Client;
+        await client.Transactions.RunAsync(t => t.PutAsync(new TupleKey("projection", "released"), Json));
+        await using var services = new ServiceCollection().BuildServiceProvider();
+
+        var state = await new ProjectionStore("released", client, services, typeof(object)).ReadAsync(default);
+
+        Assert.Equal(new ProjectionState(Guid.Parse("00000000-0000-0000-0000-000000000001"), true, 7), state);
     }
 
     [Theory]
