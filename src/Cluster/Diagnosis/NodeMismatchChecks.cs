@@ -67,14 +67,19 @@ internal static class NodeMismatchChecks
     {
         const string Guide = "docs/operating/upgrades.md";
         var problems = new List<string>();
-        if (nodes.DistinctBy(n => n.Version).Count() > 1)
+        var isMixed = nodes.DistinctBy(n => n.Version).Count() > 1;
+        if (isMixed)
             problems.Add($"the nodes run different versions: {Values(nodes.Select(n => (n.Address, n.Version)))}");
         if (status?.Nodes.Where(n => n.HoldsBack).ToList() is [_, ..] late)
         {
             var reasons = late.Select(n =>
                 $"{n.Address} ({(n.IsSilent ? "down, or just starting" : $"runs {n.Release}")})"
             );
-            problems.Add($"cluster version {status.Next} waits for {List(reasons)}");
+            var wait = $"cluster version {status.Next} waits for {List(reasons)}";
+            // Each new cluster passes through this state. Another check warns of a node that is down.
+            if (!isMixed && late.TrueForAll(n => n.IsSilent))
+                return Note(CheckNames.Versions, wait, $"all nodes have to run this release ({Guide})");
+            problems.Add(wait);
         }
 
         if (problems.Count > 0)

@@ -555,6 +555,27 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void New_cluster_whose_nodes_have_not_all_reported_is_not_told_to_finish_an_upgrade()
+    {
+        var starting = new NodeVersion
+        {
+            Address = "n3",
+            HoldsBack = true,
+            IsSilent = true,
+        };
+        _report.Cluster.Versions = new ClusterVersionStatus
+        {
+            Version = 1,
+            Next = 2,
+            Nodes = { starting },
+        };
+        Assert.Equal(
+            "Cluster version 2 waits for n3 (down, or just starting).",
+            Single(Severity.Note, "versions").Problem
+        );
+    }
+
+    [Fact]
     public void Hold_that_keeps_features_off_is_a_note()
     {
         _report.Cluster.Versions = new ClusterVersionStatus
