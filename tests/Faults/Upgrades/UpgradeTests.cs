@@ -109,6 +109,9 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
         CreateCluster(nodes: 2, members: 1);
         await Task.WhenAll(Launch(0, null, "--role pd").ReadyAsync(), Launch(1, null, "--role store").ReadyAsync());
         await _cluster.RunAsync("raw", "put", "key", "value");
+        // A new cluster begins with the first version, which the next release doesn't open.
+        foreach (var node in new[] { 0, 1 })
+            await _cluster[node].PrintsAsync($"now has cluster version {Old}");
         Assert.Equal($"cluster version {Old}, held", await _cluster.RunAsync("ctl", "cluster", "hold-version"));
         await RestartAsync(1, SimulatedRelease.Next, "--role store");
         await WaitsForAsync(_cluster.AddressOf(0), isSilent: false);
