@@ -1,5 +1,7 @@
 using Akka.Actor;
+using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Tests.Harness;
+using TiKvActors.Protocol;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
 
@@ -40,6 +42,11 @@ public sealed class DamageTests
     {
         await using var cluster = await TestCluster.StartAsync(3, "tikv.internal.store.engine-restart-backoff = 100ms");
         var node = cluster.Node(1);
+        // PD answers nothing while it stores a change, and it raises the version of a new cluster.
+        await Eventually.TrueAsync(
+            () => ClusterVersionGate.Get(node.System).Current == ClusterVersions.Newest,
+            "the cluster version is raised"
+        );
         var before = node.Tikv.Engines;
         node.Tikv.FailPoints.Set(FailPoints.JournalCommit, () => throw new IOException("disk error made by a test"));
         await using var load = new WriteLoad(cluster.Client);
