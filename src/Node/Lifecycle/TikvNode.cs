@@ -103,6 +103,8 @@ internal sealed class TikvNode : IAsyncDisposable
         PredecessorWait? predecessor = null
     )
     {
+        ProtobufDescriptors.Initialize();
+
         // Step 1: check the settings, and create the actor system. That opens the port for other nodes.
         var config = await NodeConfig.CreateAsync(hocon, setups ?? []).ConfigureAwait(false);
         if (predecessor is not null)
