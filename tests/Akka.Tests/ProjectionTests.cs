@@ -74,7 +74,8 @@ public sealed class ProjectionTests(SharedCluster shared)
         };
         var (app, services) = await StartAsync();
         await using var disposal = app;
-        services.GetRequiredKeyedService<ProjectionRunner>(_model.Name).EventTimeout = TimeSpan.FromSeconds(2);
+        if (fault == "hang")
+            services.GetRequiredKeyedService<ProjectionRunner>(_model.Name).EventTimeout = TimeSpan.FromSeconds(2);
         await app.Entity("a").PersistAsync(Red("a"), Red("b"), Red("c"), Red("d"));
 
         await Eventually.TrueAsync(async () => (await CheckAsync()).Status == HealthStatus.Degraded, "it has stopped");
