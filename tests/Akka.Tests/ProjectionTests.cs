@@ -60,10 +60,15 @@ public sealed class ProjectionTests(SharedCluster shared)
     [InlineData("hang", "The operation has timed out")]
     public async Task Failing_event_stops_the_projection_visibly_until_it_can_be_applied(string fault, string error)
     {
+        var (app, services) = await StartAsync();
+        await using var disposal = app;
+        var unnoticedHangs = 0;
         _model.Apply = async (transaction, text) =>
         {
             if (text != "c")
                 return text;
+            if (fault == "hang" && (await CheckAsync()).Status == HealthStatus.Healthy)
+                unnoticedHangs++;
             if (fault == "throw")
                 throw new IOException("poison");
             if (fault == "roll back")
@@ -72,8 +77,6 @@ public sealed class ProjectionTests(SharedCluster shared)
                 await (fault == "commit" ? transaction.CommitAsync() : new TaskCompletionSource().Task);
             return text;
         };
-        var (app, services) = await StartAsync();
-        await using var disposal = app;
         if (fault == "hang")
             services.GetRequiredKeyedService<ProjectionRunner>(_model.Name).EventTimeout = TimeSpan.FromSeconds(2);
         await app.Entity("a").PersistAsync(Red("a"), Red("b"), Red("c"), Red("d"));
@@ -82,6 +85,7 @@ public sealed class ProjectionTests(SharedCluster shared)
         var health = await CheckAsync();
         Assert.StartsWith($"stopped: event 3 of a cannot be applied: {error}", health.Description);
         Assert.Equal(2L, health.Data["lag"]);
+        Assert.InRange(unnoticedHangs, 0, 1);
         await TextIsAsync("ab");
 
         _model.Apply = (_, text) => Task.FromResult(text);

@@ -136,9 +136,19 @@ internal sealed partial class ProjectionRunner(
         }
     }
 
-    /// <summary>Halves a batch that fails, until it fits a transaction, or its failing event is alone.</summary>
+    private static InvalidOperationException CannotApply(IndexedEvent entry, Exception cause) =>
+        new(
+            $"event {entry.Pointer.SequenceNr} of {entry.Pointer.PersistenceId} cannot be applied: {cause.Message}",
+            cause
+        );
+
+    /// <summary>
+    /// Halves a batch that fails, until it fits a transaction, or its failing event is alone. It stops at once at an
+    /// event whose handler hangs, because each half would wait again.
+    /// </summary>
     private async Task ApplyAsync(IndexedEvent[] batch, CancellationToken cancellation)
     {
+        var current = 0;
         try
         {
             _state = await store.HandleAsync(_state, HandleAllAsync, cancellation).ConfigureAwait(false);
@@ -146,23 +156,29 @@ internal sealed partial class ProjectionRunner(
             if (Array.FindAll(batch, entry => entry.IsDeleted) is [{ Pointer: var first }, ..] deleted)
                 LogDeleted(store.Name, deleted.Length, first.SequenceNr, first.PersistenceId);
         }
+        catch (TimeoutException e) when (current < batch.Length)
+        {
+            if (current > 0)
+                await ApplyAsync(batch[..current], cancellation).ConfigureAwait(false);
+            throw CannotApply(batch[current], e);
+        }
         catch (Exception e) when (e is not ProjectionMovedException && !cancellation.IsCancellationRequested)
         {
-            if (batch is [{ Pointer: var failing }])
-                throw new InvalidOperationException(
-                    $"event {failing.SequenceNr} of {failing.PersistenceId} cannot be applied: {e.Message}",
-                    e
-                );
+            if (batch is [var failing])
+                throw CannotApply(failing, e);
             await ApplyAsync(batch[..(batch.Length / 2)], cancellation).ConfigureAwait(false);
             await ApplyAsync(batch[(batch.Length / 2)..], cancellation).ConfigureAwait(false);
         }
 
         async Task<ProjectionState> HandleAllAsync(ITransaction transaction, IProjectionHandler handler)
         {
-            foreach (var envelope in batch.SelectMany(entry => entry.ReadEvents()))
+            for (current = 0; current < batch.Length; current++)
             {
-                var handling = handler.HandleAsync(transaction, envelope, cancellation);
-                await handling.WaitAsync(EventTimeout, cancellation).ConfigureAwait(false);
+                foreach (var envelope in batch[current].ReadEvents())
+                {
+                    var handling = handler.HandleAsync(transaction, envelope, cancellation);
+                    await handling.WaitAsync(EventTimeout, cancellation).ConfigureAwait(false);
+                }
             }
 
             return _state with
