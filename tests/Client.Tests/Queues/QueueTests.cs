@@ -109,6 +109,20 @@ public sealed class QueueTests : TableTestBase
         });
 
     [Theory]
+    [InlineData(1, "bc")]
+    [InlineData(2, "cd")]
+    [InlineData(3, "ab")]
+    [InlineData(100, "bc")]
+    public void Claims_that_skip_more_jobs_than_there_are_still_choose_different_ones(int skip, string expected) =>
+        Time.Run(async () =>
+        {
+            foreach (var id in "abcd")
+                await EnqueueAsync($"{id}");
+            var claim = await _queue.Store.ClaimAsync(Client, _claim with { Limit = 2, Skip = skip }, default);
+            Assert.Equal(expected, string.Concat(claim.Jobs.Select(job => job.Id)));
+        });
+
+    [Theory]
     [InlineData("reschedule")]
     [InlineData("cancel")]
     [InlineData("expire")]
@@ -190,6 +204,32 @@ public sealed class QueueTests : TableTestBase
             started.SetResult(attempt.Job);
             return Task.CompletedTask;
         }
+    }
+
+    [Fact]
+    public async Task Worker_that_stops_during_a_claim_awaits_it_and_hands_its_job_back()
+    {
+        var cluster = new FakeCluster();
+        await using var client = await cluster.ConnectAsync();
+        await client.Transactions.RunAsync(transaction => _queue.EnqueueAsync(transaction, new("a")));
+        using var stopping = new CancellationTokenSource();
+        bool? wasAbandoned = null;
+        cluster.OnKv = async (_, request, _, attempt) =>
+        {
+            if (request is not PrewriteRequest)
+                return null;
+            cluster.OnKv = null;
+            await stopping.CancelAsync();
+            wasAbandoned = attempt.IsCancellationRequested;
+            return null;
+        };
+        var context = new WorkerContext(client, _queue.Store, new(), (_, _) => Task.CompletedTask, NullLogger.Instance);
+
+        await new QueueWorker(context).RunAsync(stopping.Token);
+
+        Assert.False(wasAbandoned);
+        var claim = await _queue.Store.ClaimAsync(client.Transactions, _claim, default);
+        Assert.Equal(1, Assert.Single(claim.Jobs).Attempts);
     }
 
     [Theory]

@@ -4,7 +4,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Client.Queues;
 
 /// <summary>Which jobs a worker asks for.</summary>
-/// <param name="Skip">How many of the oldest ones it leaves to other workers, if there are enough.</param>
+/// <param name="Skip">How many of the oldest ones it leaves to other workers. It wraps around in a short queue.</param>
 /// <param name="After">It ignores the jobs that were due until then; null for none.</param>
 /// <param name="Patience">How long the commit may take. It waits for any transaction that has locked a job.</param>
 internal sealed record ClaimRequest(int Limit, int Skip, DateTimeOffset? After, TimeSpan Lease, TimeSpan Patience);
@@ -121,20 +121,21 @@ internal sealed class QueueStore
             return new ClaimResult([], UntilNext: next.FirstOrDefault()?.Time - now);
         }
 
-        var waiting = await LoadBatchAsync(transaction, due.TakeLast(request.Limit), cancellation)
-            .ConfigureAwait(false);
+        var count = Math.Min(request.Limit, due.Count);
+        var chosen = due.Slice(request.Skip % (due.Count - count + 1), count);
+        var waiting = await LoadBatchAsync(transaction, chosen, cancellation).ConfigureAwait(false);
         var jobs = waiting.ConvertAll(job => job.Start(transaction.StartTimestamp, now + request.Lease));
         await _jobs.BatchPutAsync(transaction, jobs, cancellation).ConfigureAwait(false);
-        using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        patience.CancelAfter(request.Patience);
+        // A shutdown lets the commit end. Otherwise the client would warn of a lost response.
+        using var patience = new CancellationTokenSource(request.Patience);
         try
         {
             await transaction.CommitAsync(patience.Token).ConfigureAwait(false);
             return new ClaimResult(jobs);
         }
-        catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+        catch (OperationCanceledException) when (patience.IsCancellationRequested)
         {
-            return new ClaimResult([], Blocked: due[^1].Time);
+            return new ClaimResult([], Blocked: chosen[^1].Time);
         }
     }
 
@@ -227,13 +228,8 @@ internal sealed class QueueStore
         CancellationToken cancellation
     ) =>
         reader
-            .ScanAsync(_byState.KeysOf(range), new ScanOptions { Limit = limit }, cancellation)
-            .Select(pair => TupleKey.FromBytes(pair.Key))
-            .Select(key => new Entry(
-                key.Get<DateTimeOffset>(^3),
-                key.Get<int>(^2),
-                key.Get<TupleKey>(^1).Get<string>(0)
-            ))
+            .ScanAsync(_byState.KeysOf(range), new ScanOptions { Limit = limit, KeysOnly = true }, cancellation)
+            .Select(pair => new Entry(pair.Key))
             .ToListAsync(cancellation);
 
     /// <summary>Reads as many of the first jobs as one transaction should write, and at least one.</summary>
@@ -276,5 +272,15 @@ internal sealed class QueueStore
         }
     }
 
-    private sealed record Entry(DateTimeOffset Time, int Bytes, string Id);
+    /// <summary>An entry of the index. It is decoded on demand, because a claim may skip hundreds.</summary>
+    private sealed class Entry(byte[] key)
+    {
+        public DateTimeOffset Time => Parts.Get<DateTimeOffset>(^3);
+
+        public int Bytes => Parts.Get<int>(^2);
+
+        public string Id => Parts.Get<TupleKey>(^1).Get<string>(0);
+
+        private TupleKey Parts => TupleKey.FromBytes(key);
+    }
 }

@@ -11,8 +11,11 @@ internal sealed class QueueWorker(WorkerContext worker) : IBackgroundLoop
     private const string LeaseEnded =
         "the lease has ended: the worker has died, has lost its connection, or took too long for CompleteAsync";
 
-    /// <summary>The most jobs that a claim skips, to avoid those of other workers.</summary>
-    private const int MaxSpread = 1024;
+    /// <summary>To avoid other workers, a claim skips at most this many jobs for each one it could take.</summary>
+    private const int MaxSpreadPerJob = 32;
+
+    /// <summary>If skipping doesn't avoid conflicts, a worker pauses for at most this many claims' time.</summary>
+    private const int MaxBackoffFactor = 16;
 
     /// <summary>How often a worker with free slots looks for jobs, at most. Without a watch, it polls so.</summary>
     private static readonly TimeSpan _shortestPause = TimeSpan.FromMilliseconds(25);
@@ -28,6 +31,7 @@ internal sealed class QueueWorker(WorkerContext worker) : IBackgroundLoop
     private static readonly TimeSpan _blockTime = TimeSpan.FromSeconds(5);
 
     private readonly SemaphoreSlim _freeSlots = new(worker.Options.Concurrency);
+    private readonly int _maxSpread = MaxSpreadPerJob * Math.Min(worker.Options.Concurrency, QueueStore.MaxBatchJobs);
     private int _spread;
     private TimeSpan _patience = _shortestPatience;
     private (DateTimeOffset Due, long At)? _blocked;
@@ -105,9 +109,17 @@ internal sealed class QueueWorker(WorkerContext worker) : IBackgroundLoop
         }
         catch (TxnRetryableException)
         {
-            _spread = Math.Min(4 * Math.Max(_spread, limit), MaxSpread);
+            _spread = Math.Min(4 * Math.Max(_spread, limit), _maxSpread);
+            if (_spread == _maxSpread)
+                await BackOffAsync(Stopwatch.GetElapsedTime(began), stopping).ConfigureAwait(false);
             return null;
         }
+    }
+
+    private static Task BackOffAsync(TimeSpan lostClaim, CancellationToken stopping)
+    {
+        var longest = Durations.Min(MaxBackoffFactor * lostClaim, _pauseAfterError);
+        return Task.Delay(Random.Shared.NextDouble() * longest, stopping);
     }
 
     private async Task RunInSlotAsync(JobRecord job, long claimedAt, CancellationToken stopping)
