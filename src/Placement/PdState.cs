@@ -510,8 +510,8 @@ internal sealed class PdState
     /// <inheritdoc cref="MemberChecker"/>
     public MemberStep CheckMembers(MemberObservation observed, TimeSpan now)
     {
-        _memberChanges.Observed = observed;
-        return IsServing && _cluster.IsBootstrapped ? _memberChanges.NextStep(now) : MemberStep.None;
+        _memberChanges.Observe(observed);
+        return IsServing && _cluster.IsBootstrapped ? _memberChanges.BeginStep(now) : MemberStep.None;
     }
 
     /// <inheritdoc cref="OperatorController.TakePushes"/>

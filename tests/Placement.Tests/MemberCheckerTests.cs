@@ -163,6 +163,29 @@ public sealed class MemberCheckerTests
         Assert.Equal("add n4:1", Next());
     }
 
+    [Fact]
+    public void Node_that_restarts_for_its_new_member_does_not_make_PD_look_stuck()
+    {
+        Start(4);
+        Start(5);
+        _members.Add(Voter(4));
+        Ask(new ChangeSettingRequest { Name = "max-replicas", Value = "5" });
+        Assert.Equal("add n5:1", Next());
+        Ask(
+            new StoreHeartbeatRequest
+            {
+                Stats = new StoreStats { StoreId = 5 },
+                IsStopping = true,
+            }
+        );
+
+        var status = ((GetStoreStatusResponse)Ask(new GetStoreStatusRequest())).Replication;
+
+        Assert.Equal("PD needs 5 members, and adds one on n5:1", status.MembersProgress);
+        Assert.False(status.AreMembersStuck);
+        Assert.StartsWith("stuck: ", Next());
+    }
+
     [Theory]
     [InlineData(true, "remove 4")]
     [InlineData(false, "PD waits for the new member 4")]
@@ -237,11 +260,12 @@ public sealed class MemberCheckerTests
 
     private void Remove(ulong id) => Ask(new RemoveStoreRequest { StoreId = id });
 
-    private void Ask(IPdRequest request)
+    private IMessage Ask(IPdRequest request)
     {
         request.Header = new RequestHeader { ClusterId = 42 };
         var decision = _pd.Process(request, _now, wall: 0)!.Value;
         Assert.Null(((IPdResponse)decision.Response).Header.Error);
         decision.Events.ToList().ForEach(_pd.Apply);
+        return decision.Response;
     }
 }
