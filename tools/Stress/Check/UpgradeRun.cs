@@ -133,9 +133,15 @@ internal sealed class UpgradeRun(
     {
         for (var number = 1; number <= options.Processes; number++)
         {
+            var began = HistoryWriter.Now;
             await clients.KillAsync(number);
             clients.Start(number);
             await WaitForClientsAsync(cancellation);
+
+            // The process may have left locks, which stop the others until they expire.
+            var fault = new PlannedFault(_restarts, FaultKind.ClientKill, default, default, 0) { Other = number };
+            var what = $"client process {number} killed and restarted";
+            log.End(new FaultDone(fault, what, began, HistoryWriter.Now, Overlapped: false));
         }
     }
 
