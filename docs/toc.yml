@@ -17,6 +17,7 @@
     - href: coding/patterns.md
     - href: coding/applications.md
     - href: coding/instances.md
+    - href: coding/actors.md
     - href: coding/watch.md
     - href: coding/persistence.md
     - href: coding/locks.md
@@ -50,9 +51,13 @@
   items:
     - href: reference/commands.md
     - href: reference/settings.md
+    - href: reference/limits.md
     - href: reference/metrics.md
     - href: reference/log-events.md
     - href: reference/http.md
+    - href: reference/diagnostics.md
+    - href: reference/protocol.md
+    - href: reference/sql.md
     - href: ../bench/README.md
     - href: ../CHANGELOG.md
 - name: Internals
@@ -73,6 +78,5 @@
     - href: internals/feeds.md
     - href: internals/timeline.md
     - href: internals/testing.md
-    - href: internals/regressions.md
     - href: internals/adr/README.md
     - href: ../CONTRIBUTING.md

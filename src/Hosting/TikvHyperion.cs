@@ -8,7 +8,7 @@ namespace TiKvActors.Hosting;
 
 /// <summary>
 /// Lets an application send its own classes and records between nodes with Hyperion, for example to the entities of
-/// <c>TikvSharding</c>. See "Custom messages" in docs/coding/applications.md.
+/// <c>TikvSharding</c>. See "Custom messages" in docs/coding/actors.md.
 /// </summary>
 public static class TikvHyperion
 {

@@ -127,7 +127,7 @@ internal sealed class GuardedSerializer : SerializerWithStringManifest
                 + (
                     _inner is null
                         ? "list it in TikvHyperion.Allow, or bind a SerializerWithStringManifest to its type "
-                            + "(docs/coding/applications.md, \"Messages of your own\")"
+                            + "(docs/coding/actors.md, \"Custom messages\")"
                         : $"{_name} is not allowed to serialize it"
                 )
         );

@@ -32,8 +32,8 @@ internal static class SerializerCheck
                 throw new ConfigurationException(
                     $"akka.actor.serializers.{name} = {type.FullName} is not allowed: "
                         + "any program that can reach the actor protocol's port could create objects of any type. "
-                        + "Use TikvHyperion.Allow or a SerializerWithStringManifest (docs/coding/applications.md, "
-                        + "\"Messages of your own\")"
+                        + "Use TikvHyperion.Allow or a SerializerWithStringManifest (docs/coding/actors.md, "
+                        + "\"Custom messages\")"
                 );
             }
         }

@@ -210,6 +210,6 @@ internal sealed class AllowedTypes
         new(
             $"{path} can't be sent with Hyperion, because it is or contains a {type}. "
                 + "Use numbers, strings, times, enums, actor references, the application's own types, "
-                + "and collections of these (docs/coding/applications.md, \"Messages of your own\")"
+                + "and collections of these (docs/coding/actors.md, \"Custom messages\")"
         );
 }

@@ -10,7 +10,7 @@ using TiKvActors.Actors.Serialization;
 
 namespace TiKvActors.Actors.Tests.Serialization;
 
-/// <summary>Messages of an application that embeds nodes, as described in docs/coding/applications.md.</summary>
+/// <summary>Messages of an application that embeds nodes, as described in docs/coding/actors.md.</summary>
 public sealed class OwnMessageTests
 {
     private const string Documented = """

@@ -3,7 +3,7 @@ using TiKvActors.Hosting.Sharding;
 
 namespace TiKvActors.Actors.Tests.Sharding;
 
-// The example of docs/coding/applications.md; ShardingTests runs it.
+// The example of docs/coding/actors.md; ShardingTests runs it.
 // begin
 /// <summary>
 /// A shopping cart per customer, on the node that leads the customer's keys. For every node, in its akka.extensions.

@@ -4,7 +4,7 @@ namespace TiKvActors.Conformance.Tidb;
 
 /// <summary>
 /// Recognizes an error that only one side reports, because it comes from an expression that the result doesn't need.
-/// See "The order of evaluation is unspecified" in docs/coding/sql.md.
+/// See "The order of evaluation is unspecified" in docs/reference/sql.md.
 /// </summary>
 internal static class EvaluationOrder
 {

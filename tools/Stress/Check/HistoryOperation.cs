@@ -28,7 +28,7 @@ internal enum HistoryOutcome
 }
 
 /// <summary>
-/// One call of a client, as docs/internals/testing.md describes it. Keys and values are text, escaped as on the command
+/// One call of a client, as tools/Stress/README.md describes it. Keys and values are text, escaped as on the command
 /// line; null represents an absent value.
 /// </summary>
 internal sealed record HistoryOperation

@@ -6,7 +6,7 @@ namespace TiKvActors.Stress.Check;
 
 /// <summary>
 /// Writes a history as JSON lines. Each invocation is written before the call is made, so that it is known even if the
-/// process is killed. The format is described in docs/internals/testing.md. Thread-safe.
+/// process is killed. The format is described in tools/Stress/README.md. Thread-safe.
 /// </summary>
 internal sealed class HistoryWriter : IDisposable
 {

@@ -46,7 +46,7 @@ internal static class CheckCommand
         });
         var history = new Option<FileInfo?>("--history")
         {
-            Description = "File in which to save the recorded history (JSON lines, see docs/internals/testing.md)",
+            Description = "File in which to save the recorded history (JSON lines, see tools/Stress/README.md)",
             HelpName = "FILE",
         };
         var checkOnly = new Option<FileInfo[]>("--check-only")

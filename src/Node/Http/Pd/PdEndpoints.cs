@@ -52,7 +52,7 @@ internal sealed class PdEndpoints(IEndpointRouteBuilder routes, ActorBridge acto
                         http,
                         StatusCodes.Status404NotFound,
                         $"{http.Request.Method} {http.Request.Path} is not supported: "
-                            + "docs/coding/clients.md lists the endpoints"
+                            + "docs/reference/protocol.md lists the endpoints"
                     )
             )
         );
