@@ -1,3 +1,4 @@
+using Microsoft.AspNetCore.Hosting;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
@@ -124,6 +125,25 @@ public sealed class ServicesTests
             new ServiceCollection().AddTikvClient("pd1").AddTikvClient("pd2")
         );
 
+    [Fact]
+    public async Task Old_web_host_refuses_to_start_with_background_work()
+    {
+#pragma warning disable ASPDEPR004, ASPDEPR008 // The obsolete host is the subject.
+        using var host = new WebHostBuilder()
+            .UseKestrel()
+            .UseUrls("http://127.0.0.1:0")
+            .ConfigureServices(services =>
+                services.AddTikvClient("pd1").AddTikvWorker<string, Idler>(new TikvQueue<string>("mail"))
+            )
+            .Configure(_ => { })
+            .Build();
+#pragma warning restore ASPDEPR004, ASPDEPR008
+
+        var error = await Assert.ThrowsAsync<InvalidOperationException>(() => host.StartAsync());
+
+        Assert.Contains("need .NET's generic host", error.Message);
+    }
+
     private static IConfigurationSection Section(string[] settings) =>
         new ConfigurationBuilder().AddCommandLine(settings).Build().GetSection("Tikv");
 
@@ -132,5 +152,10 @@ public sealed class ServicesTests
         var builder = Host.CreateEmptyApplicationBuilder(null);
         add(builder.Services);
         return builder.Build();
+    }
+
+    internal sealed class Idler : IJobHandler<string>
+    {
+        public Task HandleAsync(TikvJob<string> job, CancellationToken cancellationToken) => Task.CompletedTask;
     }
 }

@@ -18,21 +18,25 @@ internal sealed class BackgroundLoops(IEnumerable<IBackgroundLoop> loops) : IHos
 {
     private readonly CancellationTokenSource _stopping = new();
     private Task _running = Task.CompletedTask;
-
-    /// <summary>False in a host that only starts and stops its services, such as the old WebHost.</summary>
-    private bool _hasPhases;
+    private bool _isStarting;
 
     public static IServiceCollection Add(IServiceCollection services, Func<IServiceProvider, IBackgroundLoop> create) =>
         services.AddSingleton(create).AddHostedService<BackgroundLoops>();
 
     public Task StartingAsync(CancellationToken cancellationToken)
     {
-        _hasPhases = true;
+        _isStarting = true;
         return Task.CompletedTask;
     }
 
+    /// <summary>Refuses a host that knows no <see cref="IHostedLifecycleService"/>: no loop would ever run.</summary>
     public Task StartAsync(CancellationToken cancellationToken) =>
-        _hasPhases ? Task.CompletedTask : StartedAsync(cancellationToken);
+        _isStarting
+            ? Task.CompletedTask
+            : throw new InvalidOperationException(
+                "workers, expiry and projections need .NET's generic host: "
+                    + "replace WebHost and WebHostBuilder by WebApplication or Host"
+            );
 
     public Task StartedAsync(CancellationToken cancellationToken)
     {
@@ -48,8 +52,7 @@ internal sealed class BackgroundLoops(IEnumerable<IBackgroundLoop> loops) : IHos
             await _running.ConfigureAwait(false);
     }
 
-    public Task StopAsync(CancellationToken cancellationToken) =>
-        _hasPhases ? Task.CompletedTask : StoppingAsync(cancellationToken);
+    public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
     public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
