@@ -1,16 +1,16 @@
 // The backend of Conduit, the blogging site that the RealWorld project specifies. Db.cs declares its tables.
-// It embeds its database, on the default ports, so stop any playground first:
+// It embeds its database:
 //     dotnet run --project samples/Conduit
 //     curl localhost:5000/api/users --json '{"user": {"username": "ada", "email": "ada@x.org", "password": "secret"}}'
 //     curl localhost:5000/api/profiles/ada
-//     ./tkv txn scan --tuples
+//     ./tkv txn scan --tuples --data samples/Conduit/data/conduit
 // With --ConnectionStrings:Tikv=127.0.0.1:2379, any number of instances share a cluster instead. To run the tests:
 //     dotnet test samples/Conduit.Tests
 
 using TiKvActors.Client;
 using TiKvActors.Hosting;
 
-// A release that declares a migration activates it once all instances run that release:
+// A release that declares a migration activates it once all instances of a cluster run that release:
 //     dotnet run --project samples/Conduit migrate 127.0.0.1:2379
 if (args is ["migrate", var connectionString])
 {

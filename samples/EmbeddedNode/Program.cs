@@ -1,5 +1,5 @@
 // An Akka.Hosting application with a node in its own process. Two entities, which live with their data, exchange a
-// Hyperion message. The node has the default ports, so stop any playground first.
+// Hyperion message.
 //     dotnet run --project samples/EmbeddedNode
 
 using Akka.Actor;

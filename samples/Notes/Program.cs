@@ -1,5 +1,4 @@
 // A web application that is its own database, on one instance or several: see docs/coding/instances.md.
-// Its node has the default ports, so stop any playground first.
 //     dotnet run --project samples/Notes -- --urls http://127.0.0.1:5001 --Passwords:admin=secret
 //     curl -X PUT -d pears http://127.0.0.1:5001/notes/shopping
 // The user admin finds the console at http://127.0.0.1:5001/tikv. To run the tests:

@@ -15,8 +15,20 @@ namespace TiKvActors.Hosting;
 /// The options of a node. They are checked when the application starts, and later changes have no effect. Not
 /// thread-safe.
 /// </summary>
+/// <remarks>
+/// A node that is given no address, port, peers or certificate is private, unless its directory has other members. It
+/// opens no TCP port, and only its own user can reach it, with <c>tkv --data</c>.
+/// </remarks>
 public sealed record TikvNodeOptions : IBindableOptions
 {
+    private const int UnsetPort = -1;
+
+    /// <summary>
+    /// An instance that no caller has. A flag in the setter would not do, because .NET's configuration binder sets
+    /// every property to its current value.
+    /// </summary>
+    private static readonly string _unsetHost = new(NodeOptions.DefaultHost);
+
     /// <summary>
     /// The node's <see cref="TikvRoles"/>: pd and store together (the default), only one of them, or client.
     /// </summary>
@@ -30,16 +42,17 @@ public sealed record TikvNodeOptions : IBindableOptions
 
     /// <summary>
     /// The name or address under which other nodes and clients reach this node, and on which it listens. An IPv6
-    /// address needs no brackets. The node waits until a name resolves to an address of this machine.
+    /// address needs no brackets. The node waits until a name resolves to an address of this machine. The
+    /// default is 127.0.0.1, but a private node doesn't listen there.
     /// </summary>
-    public string Host { get; set; } = NodeOptions.DefaultHost;
+    public string Host { get; set; } = _unsetHost;
 
     /// <summary>
-    /// The port of the actor protocol, which nodes use among themselves. 0: any free port; allowed only for the role
-    /// client, because the cluster records the addresses of PD nodes and stores. For tests, see
-    /// <see cref="TikvTestServices"/>.
+    /// The port of the actor protocol, which nodes use among themselves. -1 (the default): 2551, unless the node is
+    /// private. 0: any free port; allowed only for the role client, because the cluster records the addresses of PD
+    /// nodes and stores. For tests, see <see cref="TikvTestServices"/>.
     /// </summary>
-    public int Port { get; set; } = NodeOptions.DefaultPort;
+    public int Port { get; set; } = UnsetPort;
 
     /// <summary>
     /// The port that other nodes connect to, if it differs from <see cref="Port"/>, for example behind a port mapping.
@@ -213,7 +226,8 @@ public sealed record TikvNodeOptions : IBindableOptions
             Roles = Roles,
             DataDirectory = DataDirectory,
             Host = Host,
-            Port = Port,
+            Port = Port == UnsetPort ? NodeOptions.DefaultPort : Port,
+            MayBePrivate = Port == UnsetPort && ReferenceEquals(Host, _unsetHost),
             PublicPort = PublicPort,
             Join = Join,
             JoinService = JoinService,
@@ -238,7 +252,7 @@ public sealed record TikvNodeOptions : IBindableOptions
             return $"{nameof(DataDirectory)} is set, but a node with the role client keeps no data";
         if (string.IsNullOrWhiteSpace(Host))
             return $"{nameof(Host)} is empty: it must be the name or address under which other nodes reach this one";
-        if (Port < (isClient ? 0 : 1) || Port > IPEndPoint.MaxPort)
+        if (Port is < UnsetPort or > IPEndPoint.MaxPort || (Port == 0 && !isClient))
             return $"{nameof(Port)} = {Port} is not allowed: "
                 + "it must be 1 to 65535, or 0 on a node with the role client. "
                 + "In a test, services.UseTikvTestNode() chooses free ports";

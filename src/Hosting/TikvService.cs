@@ -240,6 +240,9 @@ public sealed class TikvService
         await HostNameResolver.WaitAsync(_config, _log.HostNameUnresolved, _stopping.Token).ConfigureAwait(false);
         _node = await OpenNodeAsync().ConfigureAwait(false);
         _watching = StopApplicationWithAsync(_node);
+        var directory = _config.GetString("tikv.data-directory");
+        if (_node.Ports?.SocketPath is not null)
+            _log.NodeIsPrivate(directory);
         await StartActorsAsync().ConfigureAwait(false);
     }
 

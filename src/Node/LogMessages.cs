@@ -62,6 +62,14 @@ internal static partial class LogMessages
     [LoggerMessage(195, LogLevel.Warning, MessagesDroppedText)]
     public static partial void MessagesDropped(this ILogger log, long count);
 
+    [LoggerMessage(
+        197,
+        LogLevel.Information,
+        "TKA197 This node is private: it opens no port, and its addresses are only names. "
+            + "Commands reach it with 'tkv ... --data {Directory}'"
+    )]
+    public static partial void NodeIsPrivate(this ILogger log, string directory);
+
     public static string DescribeDroppedMessages(long count) =>
         MessagesDroppedText.Replace("{Count}", $"{count}", StringComparison.Ordinal);
 

@@ -35,23 +35,34 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         });
     }
 
-    [Fact]
-    public async Task README_runs_a_table_and_a_job_in_one_process()
+    [ProgramFact("ss")]
+    public async Task README_runs_twice_beside_a_playground_and_its_nodes_open_no_port()
     {
-        var offset = Ports.FreeOffset();
-        var ports =
-            $"{{ node.DataDirectory = \"data\"; node.Port = {2551 + offset}; node.ClientPortOffset = {offset}; }}";
-        var program = Examples.Page.Read("README.md").Blocks.Single().Code;
+        const string Arguments = "--urls http://127.0.0.1:0";
+        const string User = """{"id":1,"email":"ada@example.org"}""";
         await feed.RunAsync(
             "dotnet new web -o readme --no-restore && dotnet add readme package TiKvActors.Hosting --prerelease"
         );
-        File.WriteAllText(feed.File("readme/Program.cs"), program.Replace("node.DataDirectory = \"data\"", ports));
-        await using var web = await feed.StartAsync("readme", "--urls http://127.0.0.1:0");
-        using var http = new HttpClient { BaseAddress = await UrlOfAsync(web) };
-        const string User = """{"id":1,"email":"ada@example.org"}""";
-        (await http.PostAsJsonAsync("/", JsonElement.Parse(User))).EnsureSuccessStatusCode();
-        Assert.Equal(User, await http.GetStringAsync("/ada@example.org"));
-        await web.PrintsAsync("Welcome, ada@example.org!");
+        File.WriteAllText(feed.File("readme/Program.cs"), Examples.Page.Read("README.md").Blocks.Single().Code);
+        var startAgain = $"mkdir -p readme-2 && cd readme-2 && exec dotnet ../readme/out/readme.dll {Arguments}";
+        await using var first = await feed.StartAsync("readme", Arguments);
+        await using var second = feed.Start(startAgain);
+        foreach (var web in new[] { first, second })
+        {
+            using var http = new HttpClient { BaseAddress = await UrlOfAsync(web) };
+            (await http.PostAsJsonAsync("/", JsonElement.Parse(User))).EnsureSuccessStatusCode();
+            Assert.Equal(User, await http.GetStringAsync("/ada@example.org"));
+            await web.PrintsAsync("Welcome, ada@example.org!");
+            var listeners = (await feed.RunAsync("ss -ltnp")).Split('\n').Where(l => l.Contains($"pid={web.Id},"));
+            Assert.Contains($"{http.BaseAddress.Authority} ", Assert.Single(listeners));
+        }
+
+        // A killed process leaves its socket behind.
+        await second.KillAsync();
+        await using var restarted = feed.Start(startAgain);
+        await UrlOfAsync(restarted);
+        Assert.Contains(User, await feed.RunAsync("tools/tkv txn scan --tuples --data readme-2/data"));
+        Assert.Single(Directory.GetFiles(feed.File("readme-2/data/socket"), "*.sock"));
     }
 
     [Fact]

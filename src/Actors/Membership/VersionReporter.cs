@@ -25,6 +25,9 @@ internal sealed class VersionReporter(ClusterMembership membership) : UntypedAct
 
     private readonly AkkaCluster _cluster = AkkaCluster.Get(Context.System);
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
+    private readonly bool _allowsNewVersion = TikvSettings
+        .Section(Context.System.Settings.Config)
+        .Switch("internal.cluster.allows-new-version");
 
     public ITimerScheduler Timers { get; set; } = null!;
 
@@ -70,7 +73,7 @@ internal sealed class VersionReporter(ClusterMembership membership) : UntypedAct
             Address = state.Self.Address,
             Uid = state.Self.Uid,
             Release = ProgramVersion.Current.Release,
-            Newest = ProgramVersion.Current.Newest,
+            Newest = _allowsNewVersion ? ProgramVersion.Current.Newest : _version.Current,
             WithNodes = _version.KeepsData,
             MayRunPd = membership.Join.MayRunPd,
         };

@@ -6,6 +6,7 @@ using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Commands.Data;
 using TiKvActors.Host.Commands.Monitoring;
 using TiKvActors.Host.Commands.Servers;
+using TiKvActors.Host.Server;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
@@ -75,6 +76,7 @@ internal static class Tkv
         try
         {
             io.ProcessTerminationTimeout += ServerCommand.StopWaitOf(parsed);
+            await using var node = await TemporaryNode.StartIfStoppedAsync(parsed, io.Error, cancellation);
             return await parsed.InvokeAsync(io, cancellation);
         }
         catch (Exception e)

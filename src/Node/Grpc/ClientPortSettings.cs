@@ -40,6 +40,9 @@ internal sealed record ClientPortSettings(
             Tls is not null
         );
 
+    /// <summary>Whether a <see cref="PrivateSocket"/> replaces the ports, which are then only names.</summary>
+    public bool IsPrivate { get; init; }
+
     /// <summary>The value of <c>tikv.tls</c>; null without TLS.</summary>
     public TlsSettings? Tls { get; private init; }
 

@@ -29,7 +29,7 @@ namespace TiKvActors.Node.Grpc;
 /// <summary>
 /// The ports on which a node serves clients: PD's port, and two for the store if the node has one. They open
 /// immediately, but calls to TiKV and PD fail with UNAVAILABLE until the node can serve them quickly
-/// (<see cref="Serving"/>). Thread-safe.
+/// (<see cref="Serving"/>). A private node serves all calls on one Unix socket instead. Thread-safe.
 /// </summary>
 internal sealed class ClientPorts : IAsyncDisposable
 {
@@ -62,6 +62,7 @@ internal sealed class ClientPorts : IAsyncDisposable
     /// <summary>The client for chunks of backups and restores.</summary>
     private readonly Lazy<TikvClient> _client;
     private GrpcServer? _store;
+    private PrivateSocket? _socket;
     private Task _registration = Task.CompletedTask;
     private Task? _closed;
 
@@ -93,6 +94,9 @@ internal sealed class ClientPorts : IAsyncDisposable
 
     /// <summary>host:port at which this machine reaches the store's port; null on a node without a store.</summary>
     public string? StoreAddress { get; private set; }
+
+    /// <summary>The Unix socket that clients use for all addresses; null unless the node is private.</summary>
+    public string? SocketPath => _socket?.FilePath;
 
     /// <summary>The addresses at which clients on other machines reach the ports.</summary>
     public ClientAddresses Advertised => _settings.Advertised;
@@ -187,7 +191,23 @@ internal sealed class ClientPorts : IAsyncDisposable
         var isServer = actors.Node.KeepsData;
         var worker = new BackupWorkerService(actors, _client, new BackupAccessAudit(_access.Audit));
         var backups = new GrpcService(BackupWorker.Descriptor, binder => BackupWorker.BindService(binder, worker));
+        if (isServer)
+            PrivateSocket.Clear(actors.Node.Settings.DataDirectory);
+        if (_settings.IsPrivate)
+            _socket = PrivateSocket.Create(actors.Node.Settings.DataDirectory);
         if (hasStore)
+        {
+            StoreAddress = _settings.StoreAddress;
+            LocalStore = new InProcessKvService(
+                actors,
+                _rules,
+                _access,
+                Advertised.Store,
+                _settings.Common.MaxReceiveBytes
+            );
+        }
+
+        if (hasStore && !_settings.IsPrivate)
         {
             _store = await ListenAsync(
                     _settings.StorePort,
@@ -198,13 +218,6 @@ internal sealed class ClientPorts : IAsyncDisposable
                 )
                 .ConfigureAwait(false);
             StoreAddress = AddressOf(_store);
-            LocalStore = new InProcessKvService(
-                actors,
-                _rules,
-                _access,
-                Advertised.Store,
-                _settings.Common.MaxReceiveBytes
-            );
             _otherServers.Add(
                 await ListenAsync(
                         _settings.StatusPort,
@@ -223,6 +236,7 @@ internal sealed class ClientPorts : IAsyncDisposable
         [
             new(Administration.Descriptor, binder => Administration.BindService(binder, administration)),
             .. isServer ? PdServices(actors).Append(backups) : [],
+            .. hasStore && _settings.IsPrivate ? StoreServices(actors, _access) : [],
         ];
         var pd = await ListenAsync(
                 _settings.PdPort,
@@ -233,7 +247,7 @@ internal sealed class ClientPorts : IAsyncDisposable
             )
             .ConfigureAwait(false);
         _otherServers.Add(pd);
-        PdAddress = AddressOf(pd);
+        PdAddress = _settings.IsPrivate ? _settings.PdAddress : AddressOf(pd);
         _registration = isServer ? RegisterAsync() : Task.CompletedTask;
         Serving = ServeAsync(actors, hasStore, isServer);
     }
@@ -339,6 +353,7 @@ internal sealed class ClientPorts : IAsyncDisposable
             .ConfigureAwait(false);
         await Task.WhenAll(_registration, Serving).ConfigureAwait(false);
         _admission.Dispose();
+        _socket?.Dispose();
         if (_client.IsValueCreated)
             await _client.Value.DisposeAsync().ConfigureAwait(false);
     }
@@ -363,6 +378,7 @@ internal sealed class ClientPorts : IAsyncDisposable
         GrpcServer.StartAsync(
             _settings.Common with
             {
+                Host = SocketPath ?? _settings.Common.Host,
                 Port = port,
                 Admission = _admission,
             },

@@ -44,11 +44,16 @@ internal sealed record NodeConfig(Config Hocon, IReadOnlyList<Setup> Setups, Cli
         if (setups.OfType<SerializationSetup>().Count() > 1)
             throw new ConfigurationException(OneSerializationSetup);
         var grpc = ClientPortSettings.From(config);
-        if (grpc.Tls is { } settings)
+        var directory = config.GetString("tikv.data-directory", "");
+        if (config.GetBoolean(PrivateNode.AllowedPath, false) && !PrivateNode.HasOtherMembers(directory))
+        {
+            config = PrivateNode.Transport.WithFallback(config);
+            grpc = grpc with { IsPrivate = true };
+        }
+        else if (grpc.Tls is { } settings)
         {
             config = _withTls.WithFallback(config);
             // The actor port opens before the node's access control starts.
-            var directory = config.GetString("tikv.data-directory", "");
             var policy = directory.Length > 0 ? new PolicyFile(directory).Read() : null;
             var files = new TlsFiles(settings, grpc.PublicHosts, TimeProvider.System);
             var tls = new ActorTls(files.ReloadIfChanged)
@@ -63,6 +68,7 @@ internal sealed record NodeConfig(Config Hocon, IReadOnlyList<Setup> Setups, Cli
         var origins = (setups.OfType<SettingOrigins>().LastOrDefault() ?? SettingOrigins.OfApplication)
             .WithDefaults(NodeOptions.Defaults)
             .WithDefaults(_withTls)
+            .WithDefaults(PrivateNode.Transport)
             .WithDefaults(ConsoleLogger.TextConfig)
             .WithDefaults(JsonLogger.AkkaConfig);
         setups = [.. setups.Where(setup => setup is not SettingOrigins), origins, new NodeMonitoringData()];

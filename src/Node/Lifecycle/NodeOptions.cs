@@ -44,6 +44,12 @@ internal sealed record NodeOptions
     public string? Settings { get; init; }
     public IList<Setup> Setups { get; } = [];
 
+    /// <summary>
+    /// Whether <see cref="Host"/> and <see cref="Port"/> were left unset, so that this is a <see cref="PrivateNode"/>
+    /// unless another option or its directory needs the network.
+    /// </summary>
+    public bool MayBePrivate { get; init; }
+
     /// <summary>Settings that are parsed already. <see cref="Settings"/> overrides them.</summary>
     public Config? Config { get; init; }
 
@@ -138,8 +144,14 @@ internal sealed record NodeOptions
 
         foreach (var (key, path) in ResolvedPaths)
             Set(key, Quote(path));
+        if (MayBePrivate && !NeedsNetwork(given))
+            Set(PrivateNode.AllowedPath, "on");
         return text.ToString();
     }
+
+    private bool NeedsNetwork(Config given) =>
+        this is not { Join.Count: 0, JoinService: null, PublicPort: null, AdvertisedHost: null, ClientPortOffset: 0 }
+        || PrivateNode.NeedsNetwork(given);
 
     private int ClientPort(Config given, string key) =>
         Port == 0 && !given.HasPath(key)

@@ -56,6 +56,7 @@ internal sealed class NodeTransport(
             {
                 Endpoints = Placeholder,
                 Tls = options.Tls ?? (settings.Tls is null ? null : ofNode),
+                FindSocket = () => (ports() ?? throw Unavailable("the node is still starting")).SocketPath,
             },
             given => new NodeTransport(given, ports, waitForStartup)
         );

@@ -59,6 +59,8 @@ internal sealed class PredecessorWait(Action<string> report, CancellationToken c
 
     private static IEnumerable<(string Host, int Port)> PortsOf(NodeConfig node)
     {
+        if (node.Ports.IsPrivate)
+            yield break;
         yield return (
             node.Hocon.GetString(ActorSystemFactory.HostPath),
             node.Hocon.GetInt(ActorSystemFactory.PortPath)

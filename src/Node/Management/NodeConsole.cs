@@ -26,6 +26,7 @@ internal static class NodeConsole
                         {
                             Endpoints = node.Tls is null ? ports.PdAddress : ports.Advertised.Pd,
                             Tls = node.Tls.ForClients(),
+                            FindSocket = () => ports.SocketPath,
                         },
                 RecordAction = node.Access.RecordChange,
                 IsAdmin = rights.IsAdmin,

@@ -23,6 +23,7 @@ namespace TiKvActors.Storage.Stores;
 /// witness    how far the journals of other nodes have come (ObservedPositionsFile)
 /// probe      one block that is written and read to measure the disk (DiskProbe)
 /// stale      only in a directory that must not be used again: the reason, as text
+/// socket/    the socket of a private node (Node)
 /// staging/   SST files of snapshots and imports (Staging)
 /// </code>
 /// TiKvActors.Hosting.targets lists the files, to hide them from <c>dotnet watch</c>.

@@ -37,6 +37,25 @@ public class ReleasedDirectoryTests(ITestOutputHelper print)
     public Task Cluster_with_sites_and_access_control_recovers_the_data_of_a_release(string release) =>
         CheckAsync(release, nodes: 6);
 
+    [Theory]
+    [Trait("Tier", "Full")]
+    [MemberData(nameof(Releases))]
+    public async Task Directory_of_a_release_opens_privately_unless_it_has_other_members(string release)
+    {
+        using var root = new TemporaryDirectory();
+        ZipFile.ExtractToDirectory(await ArchiveOfAsync(release, nodes: 1), root.File("one"));
+        ZipFile.ExtractToDirectory(await ArchiveOfAsync(release, nodes: 6), root.File("six"));
+
+        var (value, _) = await Programs.RunTkvAsync(0, "raw", "get", "timestamp", "--data", root.File("one/node-0"));
+
+        Assert.Matches(@"^\d{18}\n$", value);
+        foreach (var node in Enumerable.Range(0, 6))
+        {
+            var (_, error) = await Programs.RunTkvAsync(1, "raw", "scan", "--data", root.File($"six/node-{node}"));
+            Assert.Contains("its cluster has other nodes", error);
+        }
+    }
+
     /// <summary>Only a crash during a snapshot or an import leaves such files, so the archives have none.</summary>
     [Fact]
     public void Staged_files_keep_their_layout()

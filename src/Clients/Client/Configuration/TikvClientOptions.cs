@@ -182,6 +182,11 @@ public sealed record TikvClientOptions : IBindableOptions
     /// </summary>
     public Random Random { get; set; } = Random.Shared;
 
+    /// <summary>
+    /// Returns the Unix socket of a private node, to which the client connects for every address; null for TCP.
+    /// </summary>
+    internal Func<string?>? FindSocket { get; init; }
+
     /// <summary>The fewest shards over which a counter is spread. Tests raise it to control the choice.</summary>
     internal int MinCounterShards { get; init; } = 1;
 

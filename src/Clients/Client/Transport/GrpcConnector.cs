@@ -57,7 +57,10 @@ internal sealed class GrpcConnector(TikvClientOptions options) : IDisposable
     {
         connected(null);
         var tls = options.Tls?.ForHandshake?.Invoke() ?? _certificates?.ForHandshake();
-        var stream = await ConnectAsync(context.DnsEndPoint, cancellation).ConfigureAwait(false);
+        EndPoint endpoint = options.FindSocket?.Invoke() is { } path
+            ? new UnixDomainSocketEndPoint(path)
+            : context.DnsEndPoint;
+        var stream = await ConnectAsync(endpoint, cancellation).ConfigureAwait(false);
         connected(stream);
         if (tls is null)
             return stream;
@@ -82,15 +85,22 @@ internal sealed class GrpcConnector(TikvClientOptions options) : IDisposable
             PooledConnectionIdleTimeout = Timeout.InfiniteTimeSpan,
         };
 
-    private async Task<Stream> ConnectAsync(DnsEndPoint endpoint, CancellationToken cancellation)
+    private static Socket CreateSocket(EndPoint endpoint)
     {
+        if (endpoint is UnixDomainSocketEndPoint)
+            return new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         // Without lingering, closing the socket discards what it has not delivered. Otherwise the operating system
         // would continue sending the requests of an abandoned connection, and a put could arrive after later ones.
-        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp)
+        return new Socket(SocketType.Stream, ProtocolType.Tcp)
         {
             NoDelay = true,
             LingerState = new LingerOption(true, 0),
         };
+    }
+
+    private async Task<Stream> ConnectAsync(EndPoint endpoint, CancellationToken cancellation)
+    {
+        var socket = CreateSocket(endpoint);
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         timeout.CancelAfter(options.SilenceTimeout);
         try

@@ -4,6 +4,7 @@ using TiKvActors.Backup;
 using TiKvActors.Client;
 using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Commands.Data;
+using TiKvActors.Host.Server;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands.Backups;
@@ -56,9 +57,11 @@ internal sealed class BackupCommand
         var command = new Command(
             "restore",
             "Restore a backup into empty keyspaces or ranges\n\n"
-                + "Missing keyspaces are created. The ranges refuse requests until all keys are written and verified. "
+                + "Missing keyspaces are created, and so is a missing directory of --data. "
+                + "The ranges refuse requests until all keys are written and verified. "
                 + "A whole cluster comes with its grants, limits and (paused) backup schedules. "
                 + "After an interruption, the same command resumes; 'tkv ctl import abort' undoes it.\n\n"
+                + "Example: tkv restore ./backups --data ./data\n"
                 + "Example: tkv restore ./backups --keyspace shop --into shop-copy\n"
                 + "Example: tkv restore ./backups --keyspace shop --into shop-copy --to 2026-12-28T09:29:59Z"
         )
@@ -87,6 +90,7 @@ internal sealed class BackupCommand
                 Force = parsed.GetValue(force),
                 Route = _flags.ReadRoute(parsed),
             };
+            await using var node = await TemporaryNode.StartIfNewAsync(parsed, location, options.Name, cancellation);
             await using var client = await _common.ConnectAsync(parsed, cancellation);
             var watch = Stopwatch.StartNew();
             options = await _flags.WithTimeAsync(options, parsed, client, cancellation);

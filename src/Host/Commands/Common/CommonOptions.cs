@@ -25,6 +25,9 @@ internal sealed class CommonOptions
     /// </summary>
     private const string DefaultEndpoints = "127.0.0.1:2379,127.0.0.1:2380,127.0.0.1:2381";
 
+    /// <summary>The name under which a private node knows its PD.</summary>
+    private const string PrivateEndpoint = "127.0.0.1:2379";
+
     private const string EndpointVariable = "TKV_ENDPOINT";
 
     private readonly Option<string?> _endpoint = new("--endpoint")
@@ -34,6 +37,7 @@ internal sealed class CommonOptions
         Recursive = true,
     };
 
+    private readonly DataDirectoryOption _data;
     private readonly TlsOptions _tls = new();
 
     private readonly Option<string?> _keyspace = new("--keyspace")
@@ -65,6 +69,8 @@ internal sealed class CommonOptions
         Recursive = true,
     };
 
+    public CommonOptions() => _data = new DataDirectoryOption(_endpoint);
+
     /// <summary>The option <c>--keyspace</c>, for a command whose parent has only the other options.</summary>
     public Option Keyspace => _keyspace;
 
@@ -81,6 +87,7 @@ internal sealed class CommonOptions
     public void AddTo(Command command)
     {
         command.Add(_endpoint);
+        command.Add(_data);
         command.Add(_json);
         command.Add(_timeout);
         _tls.AddTo(command);
@@ -103,6 +110,8 @@ internal sealed class CommonOptions
     {
         if (parsed.GetValue(_endpoint) is { } given)
             return given;
+        if (parsed.GetValue(_data) is not null)
+            return PrivateEndpoint;
         return Utf8InputValidator.Variable(EndpointVariable) ?? DefaultEndpoints;
     }
 
@@ -167,13 +176,17 @@ internal sealed class CommonOptions
 
     public TimeSpan Timeout(ParseResult parsed) => TimeSpan.FromSeconds(parsed.GetValue(_timeout));
 
-    private TikvClientOptions Options(ParseResult parsed) =>
-        new()
+    private TikvClientOptions Options(ParseResult parsed)
+    {
+        var socket = parsed.GetValue(_data) is { } directory ? DataDirectoryOption.FindSocket(directory) : null;
+        return new()
         {
             Keyspace = parsed.GetValue(_keyspace),
             ApiVersion = parsed.GetValue(Api) is { } mode ? Enum.Parse<TikvApiVersion>(mode, ignoreCase: true) : null,
             CallTimeout = Timeout(parsed),
             ConnectTimeout = Timeout(parsed),
-            Tls = _tls.Read(parsed),
+            Tls = socket is null ? _tls.Read(parsed) : null,
+            FindSocket = () => socket,
         };
+    }
 }

@@ -34,12 +34,8 @@ internal static class ResetPdCommand
         Func<ParseResult, Output, string, CancellationToken, Task> confirm
     )
     {
-        var data = new Option<DirectoryInfo>("--data")
-        {
-            Description = "Data directory of the node",
-            HelpName = "DIR",
-            Required = true,
-        };
+        // This option takes the place of the common one, which would start a node, and which the help shows already.
+        var data = new Option<DirectoryInfo>("--data") { Required = true, Hidden = true };
         var join = new Option<string?>("--join", "--seed")
         {
             Description = "The former PD nodes; needed only if the directory does not name them",
