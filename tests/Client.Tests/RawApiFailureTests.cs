@@ -180,24 +180,40 @@ public class RawApiFailureTests
     }
 
     [Fact]
-    public async Task Put_with_a_lost_response_is_retried()
+    public async Task Write_with_a_lost_response_does_not_undo_a_newer_one()
     {
-        await using var tikv = await _cluster.ConnectAsync(Impatient);
-        var client = tikv.Raw;
-        var losses = 1;
-        _cluster.OnKv = LoseWhen((_, _) => losses-- > 0);
-        await client.PutAsync(K, "v".B());
-        Assert.Equal("v", (await client.GetAsync(K)).S());
+        await using var tikv = await _cluster.ConnectAsync();
+        Func<IRawClient, Task>[] writes =
+        [
+            raw => raw.PutAsync(K, "older"),
+            raw => raw.DeleteAsync(K),
+            raw => raw.BatchPutAsync([new RawKeyValue(K, "older")]),
+            raw => raw.BatchDeleteAsync([K]),
+            raw => raw.DeleteRangeAsync(default, default),
+        ];
+        foreach (var write in writes)
+        {
+            _cluster.OnKv = async (address, request, delivery, _) =>
+            {
+                _cluster.OnKv = null;
+                Assert.True(delivery.TryMarkSent());
+                _cluster.Handle(address, request);
+                await tikv.Raw.PutAsync(K, "newer");
+                throw new NodeUnreachableException(address, "lost");
+            };
+            await Assert.ThrowsAsync<UndeterminedException>(() => write(tikv.Raw));
+            Assert.Equal("newer", _cluster.Value("k"));
+        }
     }
 
     [Fact]
-    public async Task Put_succeeds_at_a_leader_that_needs_longer_than_one_attempt()
+    public async Task Get_succeeds_at_a_leader_that_needs_longer_than_one_attempt()
     {
         await using var tikv = await _cluster.ConnectAsync(Impatient);
         _cluster.OnKv = LoseWhen(
             (address, request) => address == "n1:1" && request.Context.MaxExecutionDurationMs < 60
         );
-        await tikv.Raw.PutAsync(K, K);
+        Assert.Null(await tikv.Raw.GetAsync(K));
         Assert.Equal(2, _cluster.KvRequests.Count(request => request.Address == "n1:1"));
     }
 
@@ -209,21 +225,6 @@ public class RawApiFailureTests
         _cluster.OnKv = LoseWhen((_, _) => true);
         var e = await Assert.ThrowsAsync<UndeterminedException>(() => client.PutAsync(K, K));
         Assert.Contains("outcome of put of key \"k\" is unknown", e.Message);
-    }
-
-    [Fact]
-    public async Task Put_with_a_lost_response_stays_undetermined_when_an_error_follows()
-    {
-        await using var tikv = await _cluster.ConnectAsync(Impatient);
-        var client = tikv.Raw;
-        var losses = 1;
-        var lose = LoseWhen((_, _) => losses-- > 0);
-        _cluster.OnKv = async (a, request, d, t) =>
-            await lose(a, request, d, t) ?? FakeCluster.Refused(request, "disk broken");
-        Assert.Contains(
-            "disk broken",
-            (await Assert.ThrowsAsync<UndeterminedException>(() => client.PutAsync(K, K))).Message
-        );
     }
 
     [Fact]
@@ -688,9 +689,10 @@ public class RawApiFailureTests
         await using var tikv = await _cluster.ConnectAsync(Timeouts, callTimeout: TimeSpan.FromSeconds(60));
         var client = tikv.Raw;
         await client.PutAsync(K, K);
+        await client.GetAsync(K);
         await foreach (var pair in client.ScanAsync(default, default))
             Assert.Equal("k", pair.Key.S());
-        Assert.Equal([3_000, 7_000], _cluster.KvRequests.Select(r => r.Request.Context.MaxExecutionDurationMs));
+        Assert.Equal([7_000, 3_000, 7_000], _cluster.KvRequests.Select(r => r.Request.Context.MaxExecutionDurationMs));
     }
 
     [Fact]

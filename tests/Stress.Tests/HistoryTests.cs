@@ -25,28 +25,18 @@ public class HistoryTests
     }
 
     [Fact]
-    public void Failed_write_has_no_effect_and_an_unknown_write_may_take_effect_once_for_each_try()
+    public void Failed_write_has_no_effect_and_any_other_takes_effect_at_most_once()
     {
-        HistoryOperation Lost(int tries) =>
-            Put("k", "v", 0) with
-            {
-                Outcome = HistoryOutcome.Unknown,
-                LostTries = tries,
-            };
+        var put = Put("k", "v", 0);
+        var unknown = put with { Outcome = HistoryOutcome.Unknown };
+        var killed = unknown with { Completed = RegisterOperation.Never };
         HistoryOperation[] twice = [Get("k", "v", 20), Put("k", "w", 30), Get("k", "w", 40), Get("k", "v", 50)];
-        Assert.False(
-            HistoryChecker
-                .Check([Put("k", "v", 0) with { Outcome = HistoryOutcome.Failed }, Get("k", "v", 20)])
-                .IsLinearizable
-        );
-        Assert.True(HistoryChecker.Check([Lost(1), Get("k", "v", 20)]).IsLinearizable);
-        Assert.False(HistoryChecker.Check([Lost(1), .. twice]).IsLinearizable);
-        Assert.True(HistoryChecker.Check([Lost(2), .. twice]).IsLinearizable);
-        // The client's process was killed, so there may have been one more try than the history contains.
-        HistoryOperation Killed(int tries) => Lost(tries) with { Completed = RegisterOperation.Never };
-        Assert.True(HistoryChecker.Check([Killed(0), Get("k", "v", 20)]).IsLinearizable);
-        Assert.False(HistoryChecker.Check([Killed(0), .. twice]).IsLinearizable);
-        Assert.True(HistoryChecker.Check([Killed(1), .. twice]).IsLinearizable);
+        Assert.False(HistoryChecker.Check([put with { Outcome = HistoryOutcome.Failed }, twice[0]]).IsLinearizable);
+        foreach (var write in new[] { put, unknown, killed })
+        {
+            Assert.True(HistoryChecker.Check([write, twice[0]]).IsLinearizable);
+            Assert.False(HistoryChecker.Check([write, .. twice]).IsLinearizable);
+        }
     }
 
     [Fact]
@@ -99,10 +89,7 @@ public class HistoryTests
         // A killed process leaves a call that is not completed, and half a line.
         await File.AppendAllTextAsync(
             directory.File("one"),
-            """{"at":1,"event":"invoke","op":100,"client":7,"do":"put","keys":["z"],"values":["9"]}"""
-                + "\n"
-                + """{"at":2,"event":"lost","op":100}"""
-                + "\n{\"at\":"
+            """{"at":1,"event":"invoke","op":100,"client":7,"do":"put","keys":["z"],"values":["9"]}""" + "\n{\"at\":"
         );
         var history = HistoryReader.Read([directory.File("one")]);
         Assert.Equal(
@@ -120,7 +107,6 @@ public class HistoryTests
             (RegisterOperation.Never, 7, "one"),
             (history[8].Completed, history[8].Client, history[8].Process)
         );
-        Assert.Equal(1, history[8].LostTries);
         Assert.All(history.Take(8), o => Assert.True(o.Invoked < o.Completed));
         Assert.True(HistoryChecker.Check(history).IsLinearizable);
         Assert.Equal(0, await playground.TerminateAsync());

@@ -163,7 +163,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
             return RetrySafety.Read;
         return repeatsWrites && request is not RawCASRequest
             ? RetrySafety.IdempotentWrite
-            : RetrySafety.ConditionalWrite;
+            : RetrySafety.UnrepeatableWrite;
     }
 
     private async Task<IMessage> RouteAsync(RoutedCall call, IRegionRequest request, int maxResponseBytes) =>

@@ -56,7 +56,7 @@ internal sealed class Call
     /// <summary>The number of this part's requests whose outcome is unknown, even if they are no writes.</summary>
     public int LostResponses { get; private set; }
 
-    private bool IsWrite => _kind is RetrySafety.IdempotentWrite or RetrySafety.ConditionalWrite;
+    private bool IsWrite => _kind is RetrySafety.IdempotentWrite or RetrySafety.UnrepeatableWrite;
 
     public Call ForPart() => new(_shared, _kind);
 
@@ -183,7 +183,7 @@ internal sealed class Call
     public void RecordLostResponse(string text)
     {
         MarkUndeterminedUnlessRead();
-        if (_kind == RetrySafety.ConditionalWrite)
+        if (_kind == RetrySafety.UnrepeatableWrite)
             throw Undetermined(text);
     }
 

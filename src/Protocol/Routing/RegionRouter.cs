@@ -382,8 +382,9 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
             or ResolveLockRequest
             or IBulkRequest
             or FlashbackToVersionRequest => environment.Limits.SlowAttemptTimeout,
-            // It can't be retried, so an early timeout would only make its outcome unknown.
-            RawCASRequest => Durations.Max(environment.Limits.AttemptTimeout, environment.Limits.SlowAttemptTimeout),
+            // These can't be retried, so an early timeout would only make their outcome unknown.
+            RawCASRequest or RawPutRequest or RawDeleteRequest or RawBatchPutRequest or RawBatchDeleteRequest =>
+                Durations.Max(environment.Limits.AttemptTimeout, environment.Limits.SlowAttemptTimeout),
             _ => environment.Limits.AttemptTimeout,
         };
 

@@ -18,8 +18,8 @@ internal enum RetrySafety
     IdempotentWrite,
 
     /// <summary>
-    /// A retry may have a different effect, because the first attempt may have changed the value that the second one
-    /// compares with. The client does not retry; the outcome is unknown.
+    /// A retry could undo a write that has followed the first attempt, or compare with that attempt's own value. The
+    /// client does not retry; the outcome is unknown.
     /// </summary>
-    ConditionalWrite,
+    UnrepeatableWrite,
 }

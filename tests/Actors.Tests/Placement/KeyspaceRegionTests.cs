@@ -43,7 +43,7 @@ public sealed class KeyspaceRegionTests
         // After a restart, PD finds that no region needs to be split.
         await cluster.Node(1).StopAsync();
         cluster.Node(1).Start();
-        await client.PutAsync("key"u8.ToArray(), "again"u8.ToArray());
+        await client.PutUntilAcknowledgedAsync("key"u8.ToArray(), "again"u8.ToArray());
         await HasRegionsAsync(
             admin,
             "-",

@@ -8,12 +8,12 @@ namespace TiKvActors.Client.Tests.Matrix;
 
 /// <summary>An operation of the client with its arguments, and a check of the cluster's data after a success.</summary>
 /// <param name="Regions">The number of regions that must answer; 0 if the operation only sends requests to PD.</param>
-/// <param name="IsConditional">True if the operation is not retried after a lost response.</param>
+/// <param name="IsUnrepeatable">True if the operation is not retried after a lost response.</param>
 internal sealed record Operation(
     string Name,
     int Regions,
     bool IsWrite,
-    bool IsConditional,
+    bool IsUnrepeatable,
     Func<ClusterConnection, CancellationToken, Task> Invoke,
     Action<FakeCluster> Check
 )
@@ -170,7 +170,7 @@ internal sealed record Operation(
         int regions,
         Func<IRawClient, CancellationToken, Task> invoke,
         Action<FakeCluster> check
-    ) => new(name, regions, true, false, (connection, c) => invoke(new RawClient(connection), c), check);
+    ) => new(name, regions, true, true, (connection, c) => invoke(new RawClient(connection), c), check);
 
     private static Operation Snapshot(string name, int regions, Func<ISnapshot, CancellationToken, Task> invoke) =>
         new(

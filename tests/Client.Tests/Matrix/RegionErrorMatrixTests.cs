@@ -125,7 +125,7 @@ public class RegionErrorMatrixTests
                 error == "raft_entry_too_large" ? typeof(InvalidRequestException) : typeof(ServerErrorException),
                 scene.Failure
             );
-        else if (error == "undetermined_result" && operation.IsConditional)
+        else if (error == "undetermined_result" && operation.IsUnrepeatable)
             Assert.IsAssignableFrom<UndeterminedException>(scene.Failure);
         else if (error == "server_is_busy with an enormous back-off")
             Assert.True(scene.Failure is null or DeadlineExceededException);

@@ -244,12 +244,12 @@ public class NetworkTests(ITestOutputHelper print)
         await client.Raw.PutAsync(key, "first"u8.ToArray());
 
         network.Set(0, 1, Way.Cut);
-        var repeated = client.Raw.PutAsync(key, "repeated"u8.ToArray());
+        var lost = Assert.ThrowsAsync<UndeterminedException>(() => client.Raw.PutAsync(key, "lost"u8.ToArray()));
         // A store ignores a late put if the end of the connection arrives with it. These other puts queue up between
         // the two, and the slow network below delays them. The pause keeps them out of the first put's batch.
         await Task.Delay(TimeSpan.FromMilliseconds(100));
         var others = Task.WhenAll(
-            Enumerable.Range(0, 8).Select(n => client.Raw.PutAsync(new[] { (byte)n }, new byte[1000]))
+            Enumerable.Range(0, 8).Select(n => client.Raw.PutUntilAcknowledgedAsync(new[] { (byte)n }, new byte[1000]))
         );
         // TCP retransmits less and less often. After this wait, the client's new connection reaches the store before
         // the abandoned one would.
@@ -263,7 +263,7 @@ public class NetworkTests(ITestOutputHelper print)
             "the client has abandoned its connection, and tries for the second time to open another one"
         );
         network.Set(0, 1, new Way(Delay: TimeSpan.FromMilliseconds(20)));
-        await Task.WhenAll(repeated, others);
+        await Task.WhenAll(lost, others);
         await client.Raw.PutAsync(key, "last"u8.ToArray());
 
         await Eventually.TrueAsync(

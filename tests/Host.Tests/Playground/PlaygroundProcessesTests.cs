@@ -20,7 +20,7 @@ public class PlaygroundProcessesTests
         var process = await ProcessOfAsync(playground, $"node 2 is process (\\d+)");
         await Programs.RunAsync("kill", "-KILL", $"{process}");
         await playground.PrintsAsync($"node 2 (process {process}) ended with exit status 137");
-        await client.PutAsync(Bytes("meanwhile"), Bytes("2"));
+        await client.PutUntilAcknowledgedAsync(Bytes("meanwhile"), Bytes("2"));
         await playground.TypeAsync("start 2");
         var next = await ProcessOfAsync(playground, "node 2 is running \\(process (\\d+)\\)");
         Assert.NotEqual(process, next);
@@ -39,7 +39,7 @@ public class PlaygroundProcessesTests
         var client = tikv.Raw;
         var process = await ProcessOfAsync(playground, "node 3 is process (\\d+)");
         await Programs.RunAsync("kill", "-STOP", $"{process}");
-        await client.PutAsync(Bytes("k"), Bytes("v"));
+        await client.PutUntilAcknowledgedAsync(Bytes("k"), Bytes("v"));
         await Programs.RunAsync("kill", "-CONT", $"{process}");
         Assert.Equal(Bytes("v"), await client.GetAsync(Bytes("k")));
         Assert.Equal(0, await playground.TerminateAsync());

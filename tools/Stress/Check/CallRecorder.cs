@@ -27,7 +27,6 @@ internal sealed class CallRecorder(HistoryWriter history, int number)
     )
     {
         var operation = history.Invoke(number, kind, invocation);
-        LostAnswers.During(() => history.ResponseLost(operation));
         T response;
         try
         {

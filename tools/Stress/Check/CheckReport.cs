@@ -64,7 +64,7 @@ internal sealed class CheckReport
             PrintText(output);
     }
 
-    private IEnumerable<(HistoryKind Kind, int Ok, int Failed, int Unknown, int Lost)> Kinds() =>
+    private IEnumerable<(HistoryKind Kind, int Ok, int Failed, int Unknown)> Kinds() =>
         _history
             .Select(o => o.Kind)
             .Distinct()
@@ -76,19 +76,15 @@ internal sealed class CheckReport
                     kind,
                     all.Count(o => o.Outcome == HistoryOutcome.Ok),
                     all.Count(o => o.Outcome == HistoryOutcome.Failed),
-                    all.Count(o => o.Outcome == HistoryOutcome.Unknown),
-                    all.Sum(o => o.LostTries)
+                    all.Count(o => o.Outcome == HistoryOutcome.Unknown)
                 );
             });
 
     private void PrintText(Output output)
     {
         output.Table(
-            ["operations", "ok", "failed", "unknown", "lost responses"],
-            Kinds()
-                .Select(k =>
-                    new[] { HistorySplitter.NameOf(k.Kind), Text(k.Ok), Text(k.Failed), Text(k.Unknown), Text(k.Lost) }
-                )
+            ["operations", "ok", "failed", "unknown"],
+            Kinds().Select(k => new[] { HistorySplitter.NameOf(k.Kind), Text(k.Ok), Text(k.Failed), Text(k.Unknown) })
         );
         if (_faults is not null)
             PrintFaults(output, _faults);
@@ -217,13 +213,12 @@ internal sealed class CheckReport
         {
             json.WriteStartObject();
             json.WriteStartObject("operations");
-            foreach (var (kind, ok, failed, unknown, lost) in Kinds())
+            foreach (var (kind, ok, failed, unknown) in Kinds())
             {
                 json.WriteStartObject(HistorySplitter.NameOf(kind));
                 json.WriteNumber("ok", ok);
                 json.WriteNumber("failed", failed);
                 json.WriteNumber("unknown", unknown);
-                json.WriteNumber("lostTries", lost);
                 json.WriteEndObject();
             }
 

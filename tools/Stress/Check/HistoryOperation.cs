@@ -54,11 +54,6 @@ internal sealed record HistoryOperation
 
     public string? Error { get; init; }
 
-    /// <summary>
-    /// The number of attempts of a write that were sent but never answered. Each of them may have taken effect too.
-    /// </summary>
-    public int LostTries { get; init; }
-
     /// <summary>The keys that were asked for; for a scan, those that it found.</summary>
     public IReadOnlyList<string> Keys { get; init; } = [];
 

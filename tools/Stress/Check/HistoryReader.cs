@@ -90,7 +90,7 @@ internal static class HistoryReader
                 else if (json.RootElement.GetProperty("event").GetString() == "invoke")
                     TakeInvocation(json.RootElement);
                 else if (json.RootElement.GetProperty("event").GetString() == "lost")
-                    TakeLostTry(json.RootElement);
+                    TakeRepeatedWrite(json.RootElement);
                 else
                     TakeCompletion(json.RootElement);
             }
@@ -145,12 +145,17 @@ internal static class HistoryReader
             );
         }
 
-        private void TakeLostTry(JsonElement line)
+        /// <summary>
+        /// The upgrade check runs the clients of earlier releases, which send a raw write again if its response is
+        /// lost. The lost attempt is a write of its own, with an unknown outcome.
+        /// </summary>
+        private void TakeRepeatedWrite(JsonElement line)
         {
             var number = line.GetProperty("op").GetInt64();
             if (!_open.TryGetValue(number, out var index))
                 throw new FormatException($"operation {number} has lost a response, but is not running");
-            _operations[index] = _operations[index] with { LostTries = _operations[index].LostTries + 1 };
+            if (_operations[index].Kind is HistoryKind.Put or HistoryKind.Delete or HistoryKind.BatchPut)
+                _operations.Add(_operations[index]);
         }
 
         private void TakeCompletion(JsonElement line)

@@ -63,34 +63,17 @@ internal static class HistorySplitter
         if (call.Outcome == HistoryOutcome.Failed && call.Kind != HistoryKind.BatchPut)
             return;
         var what = value is null ? "deleted it" : $"wrote {Text(value)}";
-        if (call.Outcome == HistoryOutcome.Ok)
-        {
-            into.Add(RegisterOperation.Write(value, call.Invoked, call.Completed, Name(call, what)));
-            for (var i = 0; i < call.LostTries; i++)
-                into.Add(
-                    RegisterOperation.Write(
-                        value,
-                        call.Invoked,
-                        call.Completed,
-                        Name(call, $"{what} in an attempt whose answer was lost"),
-                        isCertain: false
-                    )
-                );
-            return;
-        }
-
-        // A write that has not ended may have had one more attempt in progress.
-        var tries = call.Completed == RegisterOperation.Never ? call.LostTries + 1 : Math.Max(1, call.LostTries);
-        for (var i = 0; i < tries; i++)
-            into.Add(
-                RegisterOperation.Write(
+        into.Add(
+            call.Outcome == HistoryOutcome.Ok
+                ? RegisterOperation.Write(value, call.Invoked, call.Completed, Name(call, what))
+                : RegisterOperation.Write(
                     value,
                     call.Invoked,
                     RegisterOperation.Never,
                     Name(call, $"{what} (outcome unknown)"),
                     isCertain: false
                 )
-            );
+        );
     }
 
     private static void AddSwap(List<RegisterOperation> into, HistoryOperation call)

@@ -61,22 +61,6 @@ internal sealed class HistoryWriter : IDisposable
         }
     }
 
-    /// <summary>
-    /// Records that an attempt was sent and will not be answered. Call it before the next attempt is sent.
-    /// </summary>
-    public void ResponseLost(long number)
-    {
-        lock (_gate)
-        {
-            Write(json =>
-            {
-                json.WriteNumber("at", Now);
-                json.WriteString("event", "lost");
-                json.WriteNumber("op", number);
-            });
-        }
-    }
-
     /// <param name="at">The time at which the response arrived.</param>
     public void Complete(long number, long at, HistoryOutcome outcome, Action<Utf8JsonWriter> details)
     {

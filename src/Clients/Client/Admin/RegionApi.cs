@@ -149,7 +149,7 @@ internal sealed class RegionApi(ClusterConnection connection, RegionKeyConverter
                 .Select(r => boundaries.Describe(r, null)),
         ];
 
-        Call Begin() => connection.Start(operation, RetrySafety.ConditionalWrite, cancellationToken);
+        Call Begin() => connection.Start(operation, RetrySafety.UnrepeatableWrite, cancellationToken);
 
         async Task<IReadOnlyList<BatchKey>> SplitAsync(Call part, CachedRegion region, IReadOnlyList<BatchKey> share)
         {

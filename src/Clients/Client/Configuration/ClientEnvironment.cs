@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.Diagnostics.CodeAnalysis;
 using Google.Protobuf;
 using TiKvActors.Client.Diagnostics;
 using TiKvActors.Protocol.Common;
@@ -53,13 +52,7 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
     public override void OnAttemptFailed(CallDescription operation, FailureKind problem, string text) =>
         Telemetry.NoteRetry(operation, problem.ToString(), text);
 
-    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "The event has no payload to reflect on.")]
-    public override void OnResponseLost()
-    {
-        Telemetry.Log.ResponseLost();
-        if (ClientEvents.Listener.IsEnabled())
-            ClientEvents.Listener.Write(ClientEvents.ResponseLost, null);
-    }
+    public override void OnResponseLost() => Telemetry.Log.ResponseLost();
 
     public override string? RefusalIn(IRegionResponse response)
     {

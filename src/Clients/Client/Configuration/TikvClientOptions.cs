@@ -84,7 +84,7 @@ public sealed record TikvClientOptions : IBindableOptions
 
     /// <summary>
     /// The timeout of one attempt of a call whose work grows with the data: a page of a scan, a range delete, a
-    /// checksum or a split. Also that of a compare-and-swap, which cannot be retried.
+    /// checksum or a split. Also that of a raw write, which cannot be retried.
     /// </summary>
     public TimeSpan SlowAttemptTimeout { get; set; } = TimeSpan.FromSeconds(15);
 

@@ -3,19 +3,19 @@ namespace TiKvActors.Client;
 /// <summary>
 /// Reads and writes raw keys, each one independently, without transactions. Raw keys are separate from the keys of
 /// <see cref="ITransactionClient"/>: neither sees what the other writes. <see cref="TikvClient"/> describes timeouts
-/// and errors. Thread-safe.
+/// and errors. A write whose response is lost is never sent again, because that could undo a newer one. Thread-safe.
 /// </summary>
 public interface IRawClient : IKeyReader
 {
     /// <summary>Writes a key, whether it exists or not.</summary>
     /// <param name="ttl">The TTL, rounded up to whole seconds. Null: the key does not expire.</param>
     /// <exception cref="InvalidRequestException">The key, the entry or the TTL exceeds its limit.</exception>
-    /// <exception cref="UndeterminedException">No attempt was answered: the write may have happened or not.</exception>
+    /// <exception cref="UndeterminedException">The response was lost: the write may have happened or not.</exception>
     Task PutAsync(TikvBytes key, TikvBytes value, TimeSpan? ttl = null, CancellationToken cancellationToken = default);
 
     /// <summary>Deletes a key. An absent key is not an error.</summary>
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
-    /// <exception cref="UndeterminedException">No attempt was answered: the write may have happened or not.</exception>
+    /// <exception cref="UndeterminedException">The response was lost: the write may have happened or not.</exception>
     Task DeleteAsync(TikvBytes key, CancellationToken cancellationToken = default);
 
     /// <summary>
@@ -24,10 +24,7 @@ public interface IRawClient : IKeyReader
     /// <param name="expected">The expected value. Null: the key must be absent.</param>
     /// <param name="ttl">The TTL, rounded up to whole seconds. Null: the key does not expire.</param>
     /// <exception cref="InvalidRequestException">The key, the entry or the TTL exceeds its limit.</exception>
-    /// <exception cref="UndeterminedException">
-    /// The response was lost. The client does not retry, because a second attempt might compare with the value that the
-    /// first one has written.
-    /// </exception>
+    /// <exception cref="UndeterminedException">The response was lost: the write may have happened or not.</exception>
     Task<RawCasResult> CompareAndSwapAsync(
         TikvBytes key,
         byte[]? expected,

@@ -74,7 +74,7 @@ internal sealed partial class RawClient
 
                 var operation = new CallDescription($"batch put of {pairs.Count} pairs{PartialWriteNote}");
                 var call = await connection
-                    .StartAsync(operation, RetrySafety.IdempotentWrite, cancellationToken)
+                    .StartAsync(operation, RetrySafety.UnrepeatableWrite, cancellationToken)
                     .ConfigureAwait(false);
                 var last = new Dictionary<ByteString, int>();
                 for (var i = 0; i < pairs.Count; i++)
@@ -118,7 +118,7 @@ internal sealed partial class RawClient
             {
                 var operation = new CallDescription($"batch delete of {keys.Count} keys{PartialWriteNote}");
                 var call = await connection
-                    .StartAsync(operation, RetrySafety.IdempotentWrite, cancellationToken)
+                    .StartAsync(operation, RetrySafety.UnrepeatableWrite, cancellationToken)
                     .ConfigureAwait(false);
                 await Batcher
                     .RunAsync(call, ItemsOf(keys), async (part, region, share) =>

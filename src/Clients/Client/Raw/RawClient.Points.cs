@@ -30,7 +30,7 @@ internal sealed partial class RawClient
             var call = await connection
                 .StartAsync(
                     new CallDescription("put of key", key.Memory),
-                    RetrySafety.IdempotentWrite,
+                    RetrySafety.UnrepeatableWrite,
                     cancellationToken
                 )
                 .ConfigureAwait(false);
@@ -53,7 +53,7 @@ internal sealed partial class RawClient
             var call = await connection
                 .StartAsync(
                     new CallDescription("delete of key", key.Memory),
-                    RetrySafety.IdempotentWrite,
+                    RetrySafety.UnrepeatableWrite,
                     cancellationToken
                 )
                 .ConfigureAwait(false);
@@ -79,7 +79,7 @@ internal sealed partial class RawClient
             var call = await connection
                 .StartAsync(
                     new CallDescription("compare-and-swap of key", key.Memory),
-                    RetrySafety.ConditionalWrite,
+                    RetrySafety.UnrepeatableWrite,
                     cancellationToken
                 )
                 .ConfigureAwait(false);

@@ -14,7 +14,7 @@ internal sealed partial class RawClient
         {
             var operation = new CallDescription($"delete of range {Describe(start, end)}{PartialWriteNote}");
             var call = await connection
-                .StartAsync(operation, RetrySafety.IdempotentWrite, cancellationToken)
+                .StartAsync(operation, RetrySafety.UnrepeatableWrite, cancellationToken)
                 .ConfigureAwait(false);
             await ForEachRegionAsync<RawDeleteRangeResponse>(
                     call,
