@@ -59,7 +59,7 @@ class ArticleEndpoints(ITransactionClient transactions)
             // If known tags were written again, all articles with a popular one would conflict.
             var known = await Db.Tags.BatchGetAsync(transaction, tags);
             await Db.Tags.BatchPutAsync(transaction, tags.Select(tag => new Tag(tag)).Except(known.OfType<Tag>()));
-            var view = await viewer.ViewAsync(transaction, article);
+            var view = await viewer.ViewAsync(transaction.WithoutValidation(), article);
             return Results.Created($"/api/articles/{article.Slug}", new { article = view });
         });
     }
@@ -78,7 +78,7 @@ class ArticleEndpoints(ITransactionClient transactions)
                 Updated = DateTime.UtcNow,
             };
             await Db.Articles.PutAsync(transaction, article);
-            return new { article = await viewer.ViewAsync(transaction, article) };
+            return new { article = await viewer.ViewAsync(transaction.WithoutValidation(), article) };
         });
 
     private Task<IResult> DeleteAsync(Viewer viewer, string slug) =>
@@ -99,7 +99,8 @@ class ArticleEndpoints(ITransactionClient transactions)
                 await Db.Favorites.PutAsync(transaction, favorite);
             if (likes == false)
                 await Db.Favorites.DeleteAsync(transaction, Db.Favorites.KeyOf(favorite));
-            return new { article = await viewer.ViewAsync(transaction, article) };
+            // The view counts the favorites. If the commit validated that, all fans of an article would conflict.
+            return new { article = await viewer.ViewAsync(transaction.WithoutValidation(), article) };
         });
 
     private async Task<object> ListCommentsAsync(Viewer viewer, string slug)

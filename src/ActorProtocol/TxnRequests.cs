@@ -46,13 +46,14 @@ public sealed class TxnRequests
     /// <param name="pessimistic">Whether keys are locked when they are written, instead of at the commit.</param>
     /// <param name="placementKey">A key on whose leader's node the session should run; empty for any node.</param>
     /// <param name="serializable">
-    /// Whether the commit also fails if keys or ranges that the transaction has only read have changed.
+    /// Whether the commit also fails if keys or ranges that the transaction has only read have changed. False:
+    /// snapshot isolation.
     /// </param>
     /// <exception cref="InvalidOperationException">The transaction has already begun.</exception>
     public TxnBeginRequest Begin(
         bool pessimistic = false,
         RequestBytes placementKey = default,
-        bool serializable = false
+        bool serializable = true
     ) =>
         _session is null
             ? new()

@@ -191,7 +191,8 @@ public static class TikvExtensions
 
     /// <summary>
     /// Returns the exact value of a counter (<see cref="ITransaction.AddToCounterAsync"/>); 0 if nothing was added. A
-    /// serializable transaction that reads a counter and writes anything conflicts with every addition.
+    /// serializable transaction that reads a counter and writes anything conflicts with every addition, unless it reads
+    /// through <see cref="ITransaction.WithoutValidation"/>.
     /// </summary>
     /// <exception cref="InvalidRequestException">The key is too long, or the reader is one of raw keys.</exception>
     /// <exception cref="OverflowException">The counter is outside the range of a <see cref="long"/>.</exception>

@@ -36,6 +36,7 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
             Pessimistic = begin.Pessimistic,
             Isolation = begin.Serializable ? TransactionIsolation.Serializable : TransactionIsolation.Snapshot,
             StartTimestamp = begin.StartTimestamp == 0 ? null : begin.StartTimestamp,
+            IgnoresAmbientTransaction = true,
         };
         var response = begin.MaxResponseBytes == 0 ? DefaultResponseBytes : begin.MaxResponseBytes;
         return new SessionTransaction(

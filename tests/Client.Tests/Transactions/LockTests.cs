@@ -446,7 +446,7 @@ public class LockTests
         _cluster.TwoPhasesOnly = true;
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
-        await using var transaction = await client.BeginAsync();
+        await using var transaction = await client.BeginAsync(new() { Isolation = TransactionIsolation.Snapshot });
         _cluster.OnKv = (_, request, delivery, _) =>
             Task.FromResult<IRegionResponse?>(
                 request is BatchGetRequest && delivery.TryMarkSent()

@@ -60,7 +60,7 @@ public sealed class ReadAfterLockTests
 
             await transaction.PutAsync("row", "own");
             _cluster.PutTxn("later", "");
-            Assert.Null(await transaction.GetAsync("later"));
+            Assert.Null(await transaction.WithoutValidation().GetAsync("later"));
             await transaction.CommitAsync();
             Assert.Equal(start, transaction.StartTimestamp);
         });

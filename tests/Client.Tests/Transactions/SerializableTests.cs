@@ -249,15 +249,15 @@ public sealed class SerializableTests
     public void Option_of_a_transaction_overrides_the_default_of_the_connection_string() =>
         _time.Run(async () =>
         {
-            var isolation = TikvClientOptions.Parse("pd,isolation=serializable").Isolation;
+            var isolation = TikvClientOptions.Parse("pd,isolation=snapshot").Isolation;
             var client = await _cluster.ConnectAsync(options => options with { Isolation = isolation });
-            var usual = await client.Transactions.BeginAsync();
-            var lax = await client.Transactions.BeginAsync(new() { Isolation = TransactionIsolation.Snapshot });
-            await usual.GetAsync("b");
+            var strict = await client.Transactions.BeginAsync(new() { Isolation = TransactionIsolation.Serializable });
+            var lax = await client.Transactions.BeginAsync();
+            await strict.GetAsync("b");
             await lax.GetAsync("b");
             _cluster.PutTxn("b", "new");
 
-            Assert.NotNull(await ConflictAsync(usual));
+            Assert.NotNull(await ConflictAsync(strict));
             Assert.Null(await ConflictAsync(lax, "other"));
         });
 

@@ -122,7 +122,7 @@ public class CommandLineTests(SharedPlayground cluster)
     {
         await RunAsync("txn", "put", "--tuples", """("seat", 9)""", "ada");
         await using var shell = new TkvProcess($"txn shell --tuples --endpoint {cluster.Endpoint}");
-        await shell.TypeAsync("""begin serializable""" + "\n" + """scan ("seat") ("seat")\xFF""");
+        await shell.TypeAsync("begin\n" + """scan ("seat") ("seat")\xFF""");
         await shell.PrintsAsync("(\"seat\", 9)\tada");
         await RunAsync("txn", "put", "--tuples", """("seat", 10)""", "grace");
         Assert.Contains("add --tuples", (await RunAsync("txn", "get", """("seat", 10)""")).Error);

@@ -106,6 +106,27 @@ public sealed class DataCommandTests(SharedPlayground cluster) : IDisposable
     }
 
     [Fact]
+    public async Task Transaction_that_TiKV_would_have_to_validate_needs_snapshot_isolation()
+    {
+        await using var pd = await TikvPd.StartAsync(cluster.Endpoint);
+        Task<(string Output, string Error)> RunAsync(int status, string script, params string[] options) =>
+            Programs.RunTkvAsync(
+                status,
+                ["txn", "run", "--endpoint", $"127.0.0.1:{pd.Port}", .. options, Write(script)]
+            );
+        var source = $"t{_prefix}a";
+        var target = $"t{_prefix}b";
+        var copy = $"get {source}\nput {target} copied";
+
+        var (_, refusal) = await RunAsync(2, copy, "--pessimistic");
+
+        Assert.Contains("isolation=snapshot", refusal);
+        await RunAsync(0, $"lock {source}\nget {target}\ninsert {target} first");
+        await RunAsync(0, copy, "--serializable", "false");
+        Assert.Contains("copied", (await RunAsync(0, $"get {target}")).Output);
+    }
+
+    [Fact]
     public async Task Prefix_limits_the_range_of_a_command()
     {
         using var before = await cluster.Client.Transactions.SnapshotAsync();

@@ -3,6 +3,7 @@ using Akka.Actor;
 using Akka.Cluster;
 using Akka.Configuration;
 using Google.Protobuf;
+using TiKvActors.ActorProtocol;
 using TiKvActors.Actors.Serialization;
 using TiKvActors.Client;
 using TiKvActors.Node.Lifecycle;
@@ -362,7 +363,7 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
     private async Task SerializableSessionNoticesAPhantomAsync()
     {
         var owner = new SessionOwner(_stranger, _cluster.AddressOf(0));
-        await owner.BeginAsync(new TxnBeginRequest { Serializable = true });
+        await owner.BeginAsync(new TxnRequests().Begin());
         await owner.DoAsync<TxnScanResponse>(new TxnScanRequest { StartKey = Bytes("room:"), EndKey = Bytes("room;") });
         await owner.DoAsync<TxnPutResponse>(Put(("room:ada", "")));
         await _tikv.Transactions.RunAsync(other => other.PutAsync("room:grace", ""));

@@ -17,8 +17,10 @@ public sealed class ContentionTests(SharedPlayground cluster, ITestOutputHelper 
     private static readonly int _callsEach = Tier.Count(2, 8);
     private static readonly TransactionOptions _optimistic = new();
     private static readonly TransactionOptions _pessimistic = new() { Pessimistic = true };
-    private static readonly TransactionOptions _serializable = new() { Isolation = TransactionIsolation.Serializable };
-    private static readonly TransactionOptions _strictest = _serializable with { Pessimistic = true };
+    private static readonly TransactionOptions _guarded = _pessimistic with
+    {
+        Isolation = TransactionIsolation.Snapshot,
+    };
 
     private static readonly TikvTable<Score, Guid> _scores = new("score", score => score.Item);
     private static readonly TikvIndex<Score> _ranking = _scores.Index("points", score => score.Points);
@@ -41,10 +43,10 @@ public sealed class ContentionTests(SharedPlayground cluster, ITestOutputHelper 
         ["lock and put"] = ([_pessimistic], LockAndIncrementAsync),
         ["lock and put, in both modes"] = ([_pessimistic, _optimistic], LockAndIncrementAsync),
         ["lock two keys"] = ([_pessimistic], LockTwoAsync),
-        ["scan and insert"] = ([_serializable], BookAsync),
-        ["scan and insert, pessimistic"] = ([_strictest], BookAsync),
-        ["lock, scan and insert"] = ([_strictest, _pessimistic], LockAndBookAsync),
-        ["add to a counter and read it"] = ([_serializable], AddAndReadAsync),
+        ["scan and insert"] = ([_optimistic], BookAsync),
+        ["scan and insert, pessimistic"] = ([_pessimistic], BookAsync),
+        ["lock, scan and insert"] = ([_pessimistic, _guarded], LockAndBookAsync),
+        ["add to a counter and read it"] = ([_optimistic], AddAndReadAsync),
         ["update a record and add a child"] = ([_optimistic], VoteAsync),
     };
 

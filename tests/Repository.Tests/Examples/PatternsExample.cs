@@ -48,16 +48,13 @@ internal static class PatternsExample
     {
         // begin
         var room = new TupleKey("booking", "room 7");
-        var isBooked = await client.Transactions.RunAsync(
-            async transaction =>
-            {
-                if (await transaction.ScanPrefixAsync(room).AnyAsync())
-                    return false;
-                await transaction.PutAsync(room.Append(guest), "");
-                return true;
-            },
-            new TransactionOptions { Isolation = TransactionIsolation.Serializable }
-        );
+        var isBooked = await client.Transactions.RunAsync(async transaction =>
+        {
+            if (await transaction.ScanPrefixAsync(room).AnyAsync())
+                return false;
+            await transaction.PutAsync(room.Append(guest), "");
+            return true;
+        });
         // end
         return isBooked;
     }

@@ -45,7 +45,7 @@ public sealed record TikvClientOptions : IBindableOptions
     public string? Site { get; set; }
 
     /// <summary>The isolation level of transactions whose <see cref="TransactionOptions"/> name none.</summary>
-    public TransactionIsolation Isolation { get; set; }
+    public TransactionIsolation Isolation { get; set; } = TransactionIsolation.Serializable;
 
     /// <summary>Converts the values of the calls that take or return objects. The default writes JSON.</summary>
     public ITikvSerializer Serializer { get; set; } = JsonTikvSerializer.Default;

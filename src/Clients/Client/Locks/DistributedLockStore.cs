@@ -194,7 +194,8 @@ internal sealed partial class DistributedLockStore(
                     ? new LeaseGrant(holder, requestedAt)
                     : null;
             },
-            cancellationToken: cancellationToken
+            TransactionOptions.Internal,
+            cancellationToken
         );
 
     private LockHolder Candidate(Guid id, LockMode mode, long token, DateTimeOffset now) =>

@@ -25,9 +25,6 @@ internal sealed class QueueStore
     private const string TablePrefix = "queue:";
     private const int MaxBatchBytes = 1 << 20;
 
-    /// <summary>A serializable commit would validate the scan, and conflict with each new job.</summary>
-    private static readonly TransactionOptions _snapshotIsolation = new() { Isolation = TransactionIsolation.Snapshot };
-
     private readonly TikvTable<JobRecord, string> _jobs;
     private readonly TikvIndex<JobRecord> _byState;
 
@@ -98,7 +95,7 @@ internal sealed class QueueStore
                     cancellation,
                     claimed.Claim
                 ),
-            _snapshotIsolation,
+            TransactionOptions.Internal,
             cancellation
         );
 
@@ -110,7 +107,9 @@ internal sealed class QueueStore
         CancellationToken cancellation
     )
     {
-        using var transaction = await transactions.BeginAsync(_snapshotIsolation, cancellation).ConfigureAwait(false);
+        using var transaction = await transactions
+            .BeginAsync(TransactionOptions.Internal, cancellation)
+            .ConfigureAwait(false);
         var now = TimestampLayout.TimeOf(transaction.StartTimestamp);
         var range = Until(JobState.Waiting, now, request.After);
         var due = await ScanAsync(transaction, range, request.Skip + request.Limit, cancellation).ConfigureAwait(false);
@@ -158,7 +157,7 @@ internal sealed class QueueStore
         while (true)
         {
             var changed = await transactions
-                .RunAsync(ChangeBatchAsync, _snapshotIsolation, cancellation)
+                .RunAsync(ChangeBatchAsync, TransactionOptions.Internal, cancellation)
                 .ConfigureAwait(false);
             if (changed.Count == 0)
                 return total;

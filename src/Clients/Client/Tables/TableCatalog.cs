@@ -10,7 +10,6 @@ namespace TiKvActors.Client.Tables;
 internal sealed class TableCatalog(TxnContext context)
 {
     private static readonly ConditionalWeakTable<TxnContext, TableCatalog> _catalogs = [];
-    private static readonly TransactionOptions _snapshotIsolation = new() { Isolation = TransactionIsolation.Snapshot };
 
     private readonly ConcurrentDictionary<string, DefinitionLease> _leases = [];
 
@@ -189,7 +188,7 @@ internal sealed class TableCatalog(TxnContext context)
     {
         try
         {
-            await Client.RunAsync(body, _snapshotIsolation, cancellation).ConfigureAwait(false);
+            await Client.RunAsync(body, TransactionOptions.Internal, cancellation).ConfigureAwait(false);
         }
         catch (CommitUndeterminedException e)
         {

@@ -104,8 +104,9 @@ internal sealed class TableReader(ITransactionalReader source) : IKeyReader, IDi
     private async ValueTask PrepareAsync(TableSchema table, IndexSchema? index, CancellationToken cancellation)
     {
         var catalog = TableCatalog.Of(_source);
-        using var running = (_source as ILayeredTransaction)?.StartCall();
-        if (_source is ITransaction transaction)
+        var transaction = TableCatalog.Unwrap<IClientReader>(_source).Transaction;
+        using var running = transaction?.StartCall();
+        if (transaction is not null)
         {
             _transaction = TableTransaction.Of(transaction);
             _head = await _transaction.EnterAsync(cancellation).ConfigureAwait(false);

@@ -4,6 +4,9 @@ namespace TiKvActors.Client.Transactions;
 internal interface IClientReader
 {
     TxnContext Context { get; }
+
+    /// <summary>The transaction to which the reads belong; null if none.</summary>
+    ILayeredTransaction? Transaction => null;
 }
 
 /// <summary>What a layer above transactions needs of one, beyond its public calls.</summary>

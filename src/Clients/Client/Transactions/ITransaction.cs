@@ -3,8 +3,8 @@ namespace TiKvActors.Client;
 /// <summary>
 /// A transaction. It reads its own writes and a snapshot, and writes everything or nothing. It fails with a conflict if
 /// another transaction has, since the snapshot, written a key that this one writes or locks; if it is
-/// <see cref="TransactionIsolation.Serializable"/>, also one that it has only read. Disposing of the transaction
-/// without a commit rolls it back.
+/// <see cref="TransactionIsolation.Serializable"/>, as by default, also one that it has only read. Disposing of the
+/// transaction without a commit rolls it back.
 /// <para>
 /// Its reads return a key as the transaction has written or locked it, and any other key from its snapshot. They fail
 /// like those of an <see cref="ISnapshot"/>. A scan does not show the writes that the transaction makes after the
@@ -45,6 +45,13 @@ public interface ITransaction : ITransactionalReader, IAsyncDisposable, IDisposa
 
     /// <summary>True until the transaction is committed or rolled back.</summary>
     bool IsOpen { get; }
+
+    /// <summary>
+    /// Returns a view of the transaction whose reads have snapshot isolation. They see the same values, including the
+    /// transaction's writes, but the commit succeeds even if others have changed what they returned. Use it for a read
+    /// on which no write depends, such as a count that is only displayed. Tables and indexes accept it too.
+    /// </summary>
+    ITransactionalReader WithoutValidation() => this;
 
     /// <summary>Writes a key, whether it exists or not.</summary>
     /// <exception cref="InvalidRequestException">The key or the entry exceeds its limit.</exception>
@@ -156,6 +163,9 @@ public interface ITransaction : ITransactionalReader, IAsyncDisposable, IDisposa
     /// </exception>
     /// <exception cref="TxnRetryableException">Nothing was written; run the transaction again.</exception>
     /// <exception cref="KeyExistsException">Nothing was written.</exception>
+    /// <exception cref="InvalidRequestException">
+    /// Nothing was written. The transaction is inside a <c>TransactionScope</c>, or TiKV would have to validate it.
+    /// </exception>
     /// <exception cref="DeadlineExceededException">Nothing was written.</exception>
     /// <exception cref="CommitUndeterminedException">
     /// It is unknown whether everything was written or nothing. A response was lost, and the client could not find out

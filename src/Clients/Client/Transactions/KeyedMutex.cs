@@ -24,6 +24,13 @@ internal sealed class KeyedMutex<TKey>(IContinuationQueue callers, TimeProvider 
             return _byKey.ContainsKey(key);
     }
 
+    /// <returns>Null if another caller holds the key.</returns>
+    public Ticket? TryEnter(TKey key)
+    {
+        lock (_byKey)
+            return _byKey.TryAdd(key, []) ? new Ticket(this, key) : null;
+    }
+
     /// <returns>
     /// The caller's ticket. Disposing of it lets the next caller run. Null after the timeout.
     /// </returns>
@@ -32,8 +39,8 @@ internal sealed class KeyedMutex<TKey>(IContinuationQueue callers, TimeProvider 
         var waiter = new TaskCompletionSource();
         lock (_byKey)
         {
-            if (_byKey.TryAdd(key, []))
-                return new Ticket(this, key);
+            if (TryEnter(key) is { } ticket)
+                return ticket;
             _byKey[key].Enqueue(waiter);
         }
 

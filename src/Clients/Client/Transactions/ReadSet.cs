@@ -3,17 +3,6 @@ using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Client.Transactions;
 
-/// <summary>A range of request keys that a transaction has read.</summary>
-/// <param name="End">The exclusive end; empty means no limit.</param>
-internal readonly record struct ReadRange(ByteString Start, ByteString End)
-{
-    public bool IsOneKey => KeyRanges.IsOneKey(Start, End);
-
-    public static ReadRange Of(ByteString key) => new(key, KeyRanges.After(key));
-
-    public bool Contains(ByteString key) => RegionKeys.Contains(Start.Span, End.Span, key.Span);
-}
-
 /// <summary>
 /// What a transaction has read from its snapshot, including the keys that it has found absent. A set that exceeds its
 /// memory limit merges neighbouring ranges, which can only cause more conflicts. One caller at a time.
@@ -49,6 +38,8 @@ internal sealed class ReadSet(long maxBytes)
 
     /// <summary>The number of reads of single keys, and of pairs that scans have returned.</summary>
     public long KeysRead { get; private set; }
+
+    public bool HasScans => _firstScans.Count > 0;
 
     public void Add(ByteString key)
     {

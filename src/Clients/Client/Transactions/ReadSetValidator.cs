@@ -18,6 +18,9 @@ internal sealed class ReadSetValidator(
     List<ReadRange> ranges
 )
 {
+    public const string RangeAdvice =
+        "run this transaction again, or read that range through WithoutValidation() if no write depends on it";
+
     /// <summary>An estimate of the keys that the stores have to look at.</summary>
     public long Keys => snapshot.Reads.KeysRead;
 
@@ -145,31 +148,13 @@ internal sealed class ReadSetValidator(
     {
         var range = reads.FindRangeOf(key);
         var read = range.IsOneKey
-            ? "which this one has read"
-            : $"in the range {Describe(range)} that this one has read";
+            ? "which this one has read: run this one again"
+            : $"in the range {range.Describe(context.Keys)} that this one has read: {RangeAdvice}";
         var userKey = context.Keys.ToUserKey(key).ToArray();
         return new WriteConflictException(
-            $"another transaction {verb} key {KeyText.Brief(userKey)}, {read}: run this one again",
+            $"another transaction {verb} key {KeyText.Brief(userKey)}, {read}",
             userKey,
             commitTs
         );
     }
-
-    private string Describe(ReadRange range)
-    {
-        var start = ToUserBound(range.Start);
-        var end = ToUserBound(range.End);
-        if (
-            start is [.. var prefix, 0]
-            && TupleText.Recognize(prefix) is { } tuple
-            && end.SequenceEqual([.. prefix, (byte)0xFF])
-        )
-            return $"of {tuple}";
-        return $"from {(start.IsEmpty ? "the first key" : KeyText.Brief(start))} "
-            + $"to {(end.IsEmpty ? "the last key" : KeyText.Brief(end))}";
-    }
-
-    /// <returns>Empty if the bound is no limit.</returns>
-    private ReadOnlySpan<byte> ToUserBound(ByteString bound) =>
-        context.Keys.Contains(bound) ? context.Keys.ToUserKey(bound).Span : [];
 }

@@ -8,10 +8,11 @@ namespace TiKvActors.Client.Transactions;
 /// The key for which competitors queue: the start of the validated scan that has passed the key, or else the key
 /// itself.
 /// </param>
+/// <param name="Scan">The range of that scan; null if there is none.</param>
 /// <param name="Claimed">
 /// The keys that the attempt has tried to write or lock, in the order in which it locks them.
 /// </param>
-internal sealed record LostConflict(ByteString Key, ByteString QueueKey, List<ByteString> Claimed);
+internal sealed record LostConflict(ByteString Key, ByteString QueueKey, ReadRange? Scan, List<ByteString> Claimed);
 
 /// <summary>
 /// Decides when one call of <see cref="ITransactionClient.RunAsync{T}"/> retries, and what the retry locks before it
@@ -36,6 +37,7 @@ internal sealed class RetryPolicy(TxnContext context, Call call, bool isPessimis
     private TxnRetryableException? _failure;
     private ByteString? _queueKey;
     private ITimer? _stallTimer;
+    private ReservedRanges.Reservation? _reservedRange;
 
     /// <summary>How long a body may take. Only the first conflict sets it, because stalls prolong attempts.</summary>
     private TimeSpan _stallTime;
@@ -53,6 +55,7 @@ internal sealed class RetryPolicy(TxnContext context, Call call, bool isPessimis
     {
         _failure = failure;
         _stallTimer?.Dispose();
+        ReleaseRange();
         if (attempt.Retry.Conflict is not { } lost)
         {
             await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
@@ -69,6 +72,10 @@ internal sealed class RetryPolicy(TxnContext context, Call call, bool isPessimis
         if (!keepsTicket)
             _ticket?.Dispose();
         _ticketTime = lost.QueueKey == lost.Key ? 2 * duration : Timeout.InfiniteTimeSpan;
+        // The commits that are under way end during the backoff. Reservations become rarer if they don't help, because
+        // the writers are other clients.
+        if (keepsTicket && lost.Scan is { } range && int.IsPow2(_lostKeys.Count) && duration < ReservedRanges.MaxTime)
+            _reservedRange = context.ReservedRanges.Reserve(range);
         if (!isFirst && !(keepsTicket && _reserved.Contains(lost.Key)))
             await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
         if (keepsTicket)
@@ -85,6 +92,7 @@ internal sealed class RetryPolicy(TxnContext context, Call call, bool isPessimis
     {
         if (_queueKey is null)
             return;
+        attempt.Retry.HasReservedRange = _reservedRange is not null;
         if (context.StalledQueues.Contains(_queueKey))
         {
             _ticket?.Dispose();
@@ -102,12 +110,20 @@ internal sealed class RetryPolicy(TxnContext context, Call call, bool isPessimis
     {
         _stallTimer?.Dispose();
         _ticket?.Dispose();
+        ReleaseRange();
     }
 
     private static TxnRetryableException Stalled() =>
         new(
             "a retry has kept a contended key locked while it was waiting for something else: run the transaction again"
         );
+
+    private void ReleaseRange()
+    {
+        if (_reservedRange is not null)
+            context.ReservedRanges.Release(_reservedRange);
+        _reservedRange = null;
+    }
 
     private async Task ReserveAsync(Transaction attempt, ByteString queueKey)
     {

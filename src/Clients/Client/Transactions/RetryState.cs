@@ -22,6 +22,9 @@ internal sealed class RetryState(TransactionState state)
     /// <summary>The key for which the attempt has queued; null once the application has locked it itself.</summary>
     public ByteString? UnclaimedQueueKey { get; set; }
 
+    /// <summary>True if the attempt has one of the <see cref="ReservedRanges"/>, and so waits for none.</summary>
+    public bool HasReservedRange { get; set; }
+
     public void NoteWaitFor(ByteString requestKey) => Ticket?.NoteWaitFor(requestKey);
 
     public void NoteLocking(List<ByteString> requestKeys)
@@ -36,11 +39,28 @@ internal sealed class RetryState(TransactionState state)
         {
             var claimed = state.IsPessimistic ? locks?.Order ?? [] : state.Writes.Keys.Select(own => own.RequestKey);
             var reservable = claimed.Take(RetryPolicy.MaxReservedKeys);
-            Conflict ??= new LostConflict(requestKey, QueueKeyOf(requestKey), [.. reservable]);
+            Conflict ??= new LostConflict(requestKey, QueueKeyOf(requestKey), ScanOf(requestKey), [.. reservable]);
         }
     }
 
-    /// <summary>Returns the conflict with which a first attempt lets this client's retries go first, if any.</summary>
+    /// <summary>
+    /// Takes the ticket of a range that an optimistic first attempt has scanned and writes to. Only one such attempt
+    /// can commit, so the client's others need not prewrite, and wait for each other's locks.
+    /// </summary>
+    /// <returns>Null if there is no such range, or if it is taken.</returns>
+    public IDisposable? TryEnterQueueOfScan()
+    {
+        using (state.Lifetime.Enter())
+        {
+            if (state.IsPessimistic || !state.Snapshot.Reads.HasScans || !state.Lifetime.IsOpen)
+                return null;
+            if (state.Writes.Keys.FirstOrDefault(own => ScanOf(own.RequestKey) is not null) is { } scanned)
+                Ticket = state.Context.Conflicts.TryEnter(QueueKeyOf(scanned.RequestKey));
+            return Ticket;
+        }
+    }
+
+    /// <summary>Returns the conflict with which a first attempt lets this client's queue go first, if any.</summary>
     public WriteConflictException? FindWaitingRetry()
     {
         if (state.Context.Conflicts.IsEmpty)
@@ -51,8 +71,10 @@ internal sealed class RetryState(TransactionState state)
         if (contested is null)
             return null;
         var key = state.Context.Keys.ToUserKey(contested.RequestKey).ToArray();
-        var message =
-            $"other transactions are already waiting to write key {KeyText.Brief(key)}: run this transaction again";
+        var what = ScanOf(contested.RequestKey) is { } scan
+            ? $"to read the range {scan.Describe(state.Context.Keys)}: {ReadSetValidator.RangeAdvice}"
+            : $"to write key {KeyText.Brief(key)}: run this transaction again";
+        var message = $"other transactions are already waiting {what}";
         return new WriteConflictException(message, key, conflictTimestamp: 0);
     }
 
@@ -60,13 +82,19 @@ internal sealed class RetryState(TransactionState state)
     {
         var queueKey = QueueKeyOf(own.RequestKey);
         // A transaction that has locked the key has already had to queue for it.
-        return state.Context.Conflicts.IsHeld(queueKey) && state.Writes.Find(queueKey)?.Taken is null;
+        return queueKey != Ticket?.Key
+            && state.Context.Conflicts.IsHeld(queueKey)
+            && state.Writes.Find(queueKey)?.Taken is null;
     }
+
+    /// <summary>Returns the range of the validated scan that has passed a key; null if none.</summary>
+    private ReadRange? ScanOf(ByteString requestKey) =>
+        state.IsSerializable ? state.Snapshot.Reads.FindScanOf(requestKey) : null;
 
     /// <summary>Returns the <see cref="LostConflict.QueueKey"/> for a conflict over a key.</summary>
     private ByteString QueueKeyOf(ByteString requestKey)
     {
-        if (!state.IsSerializable || state.Snapshot.Reads.FindScanOf(requestKey) is not { } scan)
+        if (ScanOf(requestKey) is not { } scan)
             return requestKey;
         // A bound may be empty, or longer than any key.
         var start = state.Context.Keys.ToUserKey(scan.Start).Span;

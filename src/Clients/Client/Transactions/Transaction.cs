@@ -25,6 +25,7 @@ internal sealed class Transaction : ILayeredTransaction
     private readonly bool _isReadOnly;
     private readonly bool _isPessimistic;
     private readonly bool _isSerializable;
+    private readonly bool _ignoresAmbientTransaction;
 
     /// <summary>Null until the transaction adds to a counter.</summary>
     private TransactionCounters? _counters;
@@ -39,6 +40,7 @@ internal sealed class Transaction : ILayeredTransaction
         _isReadOnly = options?.StartTimestamp is not null;
         _isPessimistic = options is { Pessimistic: true };
         _isSerializable = context.IsSerializable(options);
+        _ignoresAmbientTransaction = options is { IgnoresAmbientTransaction: true };
         _lifetime = new TransactionLifetime(this);
         _snapshot = new TransactionSnapshot(context, startTimestamp);
         _writes = new WriteBuffer(context.Options);
@@ -70,17 +72,42 @@ internal sealed class Transaction : ILayeredTransaction
 
     internal RetryState Retry { get; }
 
+    /// <summary>Whether the application has begun the transaction inside a <c>TransactionScope</c>.</summary>
+    internal bool BeganInScope { get; init; }
+
     bool ILayeredTransaction.IsPessimistic => _isPessimistic;
 
     TxnContext IClientReader.Context => _context;
 
-    public async Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default)
+    ILayeredTransaction IClientReader.Transaction => this;
+
+    public ITransactionalReader WithoutValidation() => new UnvalidatedReader(this, _context);
+
+    public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
+        GetAsync(key, isValidated: true, cancellationToken);
+
+    public Task<IReadOnlyList<byte[]?>> BatchGetAsync(
+        IReadOnlyList<TikvBytes> keys,
+        CancellationToken cancellationToken = default
+    ) => BatchGetAsync(keys, isValidated: true, cancellationToken);
+
+    public IAsyncEnumerable<Pair> ScanAsync(
+        TikvBytes start,
+        TikvBytes end,
+        ScanOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => ScanAsync(new KeyRange(start, end), options, isValidated: true, cancellationToken);
+
+    public Task<long> CountAsync(KeyRange range, int? limit = null, CancellationToken cancellationToken = default) =>
+        CountAsync(range, limit, isValidated: true, cancellationToken);
+
+    internal async Task<byte[]?> GetAsync(TikvBytes key, bool isValidated, CancellationToken cancellationToken)
     {
         using var running = _lifetime.StartCall();
         var requestKey = _context.RequestKey(key);
         using (await _calls.EnterAsync(cancellationToken).ConfigureAwait(false))
         {
-            if (TryReadOwn(requestKey, out var own))
+            if (TryReadOwn(requestKey, isValidated, out var own))
                 return own;
             await BeginReadAsync(scanned: null, cancellationToken).ConfigureAwait(false);
         }
@@ -90,9 +117,10 @@ internal sealed class Transaction : ILayeredTransaction
         return value;
     }
 
-    public async Task<IReadOnlyList<byte[]?>> BatchGetAsync(
+    internal async Task<IReadOnlyList<byte[]?>> BatchGetAsync(
         IReadOnlyList<TikvBytes> keys,
-        CancellationToken cancellationToken = default
+        bool isValidated,
+        CancellationToken cancellationToken
     )
     {
         ArgumentNullException.ThrowIfNull(keys);
@@ -103,7 +131,7 @@ internal sealed class Transaction : ILayeredTransaction
         {
             for (var i = 0; i < keys.Count; i++)
             {
-                if (!TryReadOwn(_context.RequestKey(keys[i]), out values[i]))
+                if (!TryReadOwn(_context.RequestKey(keys[i]), isValidated, out values[i]))
                     others.Add(i);
             }
 
@@ -124,24 +152,35 @@ internal sealed class Transaction : ILayeredTransaction
         return values;
     }
 
-    public IAsyncEnumerable<Pair> ScanAsync(
-        TikvBytes start,
-        TikvBytes end,
-        ScanOptions? options = null,
-        CancellationToken cancellationToken = default
+    internal IAsyncEnumerable<Pair> ScanAsync(
+        KeyRange range,
+        ScanOptions? options,
+        bool isValidated,
+        CancellationToken cancellationToken
     )
     {
         _lifetime.ThrowIfEnded();
         options ??= new ScanOptions();
-        options.Check(start.Span, end.Span);
-        return EnumerateAsync(start, end, options, cancellationToken);
+        options.Check(range.Start.Span, range.End.Span);
+        return EnumerateAsync(range, options, isValidated, cancellationToken);
     }
 
-    public async Task<long> CountAsync(KeyRange range, int? limit = null, CancellationToken cancellationToken = default)
+    internal async Task<long> CountAsync(
+        KeyRange range,
+        int? limit,
+        bool isValidated,
+        CancellationToken cancellationToken
+    )
     {
         using var running = _lifetime.StartCall();
         new ScanOptions { Limit = limit }.Check(range.Start.Span, range.End.Span);
-        var (own, progress) = await BeginScanAsync(range, isReverse: false, isAtHead: false, cancellationToken)
+        var (own, progress) = await BeginScanAsync(
+                range,
+                isReverse: false,
+                isAtHead: false,
+                isValidated,
+                cancellationToken
+            )
             .ConfigureAwait(false);
         try
         {
@@ -154,7 +193,7 @@ internal sealed class Transaction : ILayeredTransaction
         finally
         {
             using (_lifetime.Enter())
-                _snapshot.Reads.EndScan(progress);
+                _snapshot.ReadsOf(isValidated).EndScan(progress);
         }
     }
 
@@ -179,7 +218,7 @@ internal sealed class Transaction : ILayeredTransaction
         using var head = await _calls.EnterAsync(cancellationToken).ConfigureAwait(false);
         var requestKeys = new List<ByteString>();
         long bytes = 0;
-        var pairs = MergeAsync(start, end, options, isAtHead: true, cancellationToken);
+        var pairs = MergeAsync(new(start, end), options, isAtHead: true, isValidated: true, cancellationToken);
         await foreach (var pair in pairs.ConfigureAwait(false))
         {
             _lifetime.ThrowIfEnded();
@@ -494,6 +533,14 @@ internal sealed class Transaction : ILayeredTransaction
             return null;
         }
 
+        if (FindRefusal(check) is { } refusal)
+        {
+            _locks.RollBack();
+            throw new InvalidRequestException(refusal);
+        }
+
+        if (!Retry.HasReservedRange)
+            await _context.ReservedRanges.WaitAsync(_writes, cancellationToken).ConfigureAwait(false);
         var isNew = StartTimestamp == 0;
         var startTs = await _snapshot.Start.EnsureTimestampAsync(call).ConfigureAwait(false);
         if (!_isPessimistic && _locks.Taken is { } reserved)
@@ -515,6 +562,17 @@ internal sealed class Transaction : ILayeredTransaction
         return await committer.RunAsync(cancellationToken).ConfigureAwait(false);
     }
 
+    /// <returns>Why the transaction's writes and locks must not commit; null if they may.</returns>
+    private string? FindRefusal(ReadSetValidator? check)
+    {
+        if (check is not null && _context.IsTikv)
+            return "TiKV cannot validate what a serializable transaction has only read, so nothing was written: lock "
+                + "those keys, or permit snapshot isolation with isolation=snapshot in the connection string "
+                + "(in tkv, --serializable false)";
+        var isInScope = !_ignoresAmbientTransaction && (BeganInScope || AmbientTransaction.Exists);
+        return isInScope && _writes.Keys.Any(own => own.IsWritten) ? AmbientTransaction.Refusal : null;
+    }
+
     private void NoteConflict(Exception failure)
     {
         if (failure is not WriteConflictException conflict)
@@ -526,7 +584,7 @@ internal sealed class Transaction : ILayeredTransaction
     }
 
     /// <returns>False if the caller must read the key from the snapshot.</returns>
-    private bool TryReadOwn(ByteString requestKey, out byte[]? value)
+    private bool TryReadOwn(ByteString requestKey, bool isValidated, out byte[]? value)
     {
         using (_lifetime.EnterIfOpen())
         {
@@ -534,7 +592,7 @@ internal sealed class Transaction : ILayeredTransaction
             value = own?.KnownValue?.ToByteArray();
             if (own is { IsKnown: true })
                 return true;
-            _snapshot.Reads.Add(requestKey);
+            _snapshot.ReadsOf(isValidated).Add(requestKey);
             return false;
         }
     }
@@ -556,13 +614,13 @@ internal sealed class Transaction : ILayeredTransaction
 
     /// <summary>Runs a scan. It counts as a running call only while the application waits for a pair.</summary>
     private async IAsyncEnumerable<Pair> EnumerateAsync(
-        TikvBytes start,
-        TikvBytes end,
+        KeyRange range,
         ScanOptions options,
+        bool isValidated,
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        var pairs = MergeAsync(start, end, options, isAtHead: false, cancellationToken)
+        var pairs = MergeAsync(range, options, isAtHead: false, isValidated, cancellationToken)
             .GetAsyncEnumerator(CancellationToken.None);
         await using var disposal = pairs.ConfigureAwait(false);
         for (var left = options.Limit ?? long.MaxValue; ; left--)
@@ -581,19 +639,14 @@ internal sealed class Transaction : ILayeredTransaction
 
     /// <summary>Returns the pairs of the snapshot and the transaction's own ones, without a limit.</summary>
     private async IAsyncEnumerable<Pair> MergeAsync(
-        TikvBytes start,
-        TikvBytes end,
+        KeyRange range,
         ScanOptions options,
         bool isAtHead,
+        bool isValidated,
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        var (own, progress) = await BeginScanAsync(
-                new KeyRange(start, end),
-                options.Reverse,
-                isAtHead,
-                cancellationToken
-            )
+        var (own, progress) = await BeginScanAsync(range, options.Reverse, isAtHead, isValidated, cancellationToken)
             .ConfigureAwait(false);
         if (options.Reverse)
             own.Reverse();
@@ -601,7 +654,7 @@ internal sealed class Transaction : ILayeredTransaction
         // snapshot.
         var expected = (int)Math.Min((options.Limit ?? int.MaxValue) + (long)own.Count, int.MaxValue);
         var unlimited = options with { Limit = null };
-        var snapshot = _snapshot.Current.PagesAsync(start, end, unlimited, expected, cancellationToken);
+        var snapshot = _snapshot.Current.PagesAsync(range.Start, range.End, unlimited, expected, cancellationToken);
         try
         {
             await foreach (
@@ -617,7 +670,7 @@ internal sealed class Transaction : ILayeredTransaction
         finally
         {
             using (_lifetime.Enter())
-                _snapshot.Reads.EndScan(progress);
+                _snapshot.ReadsOf(isValidated).EndScan(progress);
         }
     }
 
@@ -628,6 +681,7 @@ internal sealed class Transaction : ILayeredTransaction
         KeyRange keys,
         bool isReverse,
         bool isAtHead,
+        bool isValidated,
         CancellationToken cancellationToken
     )
     {
@@ -635,7 +689,7 @@ internal sealed class Transaction : ILayeredTransaction
         using var head = isAtHead ? null : await _calls.EnterAsync(cancellationToken).ConfigureAwait(false);
         await BeginReadAsync(range, cancellationToken).ConfigureAwait(false);
         using (_lifetime.EnterIfOpen())
-            return (_writes.KnownValuesIn(range), _snapshot.Reads.BeginScan(range, isReverse));
+            return (_writes.KnownValuesIn(range), _snapshot.ReadsOf(isValidated).BeginScan(range, isReverse));
     }
 
     private async Task WriteAsync(

@@ -46,17 +46,21 @@ internal sealed class TransactionClient(TxnContext context) : ITransactionClient
         CancellationToken cancellationToken = default
     ) =>
         context.Telemetry.ObserveAsync<ITransaction>("txn.begin", async () =>
-            await OpenAsync(options, cancellationToken).ConfigureAwait(false)
+            await OpenAsync(options, AmbientTransaction.Exists, cancellationToken).ConfigureAwait(false)
         );
 
-    private async Task<Transaction> OpenAsync(TransactionOptions? options, CancellationToken cancellationToken)
+    private async Task<Transaction> OpenAsync(
+        TransactionOptions? options,
+        bool isInScope,
+        CancellationToken cancellationToken
+    )
     {
         options ??= new TransactionOptions();
         ArgumentOutOfRangeException.ThrowIfZero(options.StartTimestamp ?? 1, nameof(options.StartTimestamp));
         var call = await context.StartReadAsync("starting a transaction", cancellationToken).ConfigureAwait(false);
         var startTs = options.StartTimestamp ?? await context.TimestampAsync(call).ConfigureAwait(false);
         await context.CheckIssuedAsync(startTs, call).ConfigureAwait(false);
-        return new Transaction(context, startTs, options);
+        return new Transaction(context, startTs, options) { BeganInScope = isInScope };
     }
 
     public Task<ISnapshot> SnapshotAsync(CancellationToken cancellationToken = default) =>
@@ -122,6 +126,7 @@ internal sealed class TransactionClient(TxnContext context) : ITransactionClient
     )
     {
         ArgumentNullException.ThrowIfNull(body);
+        var isInScope = AmbientTransaction.Exists;
         var call = await context.StartReadAsync("transaction", cancellationToken).ConfigureAwait(false);
         RetryPolicy? retries = null;
         try
@@ -130,8 +135,8 @@ internal sealed class TransactionClient(TxnContext context) : ITransactionClient
             {
                 // Without a start timestamp, most transactions that only write need a single timestamp from PD.
                 using var attempt = options?.StartTimestamp is null
-                    ? new Transaction(context, 0, options)
-                    : await OpenAsync(options, cancellationToken).ConfigureAwait(false);
+                    ? new Transaction(context, 0, options) { BeganInScope = isInScope }
+                    : await OpenAsync(options, isInScope, cancellationToken).ConfigureAwait(false);
                 var began = context.Time.GetTimestamp();
                 try
                 {
@@ -139,6 +144,7 @@ internal sealed class TransactionClient(TxnContext context) : ITransactionClient
                     if (retries is not null)
                         await retries.PrepareAsync(attempt).ConfigureAwait(false);
                     var result = await body(attempt).ConfigureAwait(false);
+                    using var ticket = retries is null ? attempt.Retry.TryEnterQueueOfScan() : null;
                     if (retries is null && attempt.Retry.FindWaitingRetry() is { } conflict)
                         throw attempt.Fail(conflict);
                     await attempt.CompleteAsync(cancellationToken).ConfigureAwait(false);

@@ -11,7 +11,8 @@ public enum TransactionIsolation
 
     /// <summary>
     /// The commit also fails if another transaction has put or deleted a key that this one has read, found absent, or
-    /// passed in a scan. So the transaction has the same effect as if it had run alone. Needs a cluster of TiKvActors.
+    /// passed in a scan. So the transaction has the same effect as if it had run alone. This is the default. TiKV
+    /// cannot validate reads, so a transaction that writes there must also write or lock each key that it reads.
     /// </summary>
     Serializable,
 }

@@ -4,6 +4,13 @@ namespace TiKvActors.Client;
 public sealed record TransactionOptions
 {
     /// <summary>
+    /// The options of the library's own transactions, which write or lock each key on which they depend. Their scans
+    /// pass keys that other writers change all the time, so validation would only make them starve.
+    /// </summary>
+    internal static TransactionOptions Internal { get; } =
+        new() { Isolation = TransactionIsolation.Snapshot, IgnoresAmbientTransaction = true };
+
+    /// <summary>
     /// True (pessimistic): each write locks its key immediately and waits for the locks of other transactions.
     /// Conflicts then show at the write and not at the commit. This is better if many transactions write the same keys.
     /// False (optimistic): the client sends no writes before the commit. Only a retry may lock contended keys earlier.
@@ -18,4 +25,7 @@ public sealed record TransactionOptions
     /// lock. Stores identify transactions by this timestamp, so they would mistake two writers that share it for one.
     /// </summary>
     public ulong? StartTimestamp { get; init; }
+
+    /// <summary>True if the transaction is no part of the application's work in a <c>TransactionScope</c>.</summary>
+    internal bool IgnoresAmbientTransaction { get; init; }
 }

@@ -34,6 +34,7 @@ internal sealed class TransactionSnapshot
 
     /// <summary>The shards that were locked at a version above the fixed snapshot; null if none.</summary>
     private List<ByteString>? _newerShards;
+    private ReadSet? _unvalidatedReads;
     private bool _isFixed;
 
     /// <param name="startTimestamp">0: the first call that needs a timestamp gets it.</param>
@@ -52,10 +53,14 @@ internal sealed class TransactionSnapshot
 
     public ulong NewestTimestamp => Math.Max(Start.Timestamp, Current.Timestamp);
 
+    /// <summary>The reads that a serializable commit validates.</summary>
     public ReadSet Reads { get; }
 
     /// <summary>The reads that the commit validates at any isolation level; null if none.</summary>
     public ReadSet? RequiredReads { get; private set; }
+
+    /// <summary>Returns the set that records a read.</summary>
+    public ReadSet ReadsOf(bool isValidated) => isValidated ? Reads : _unvalidatedReads ??= new(MaxReadSetBytes);
 
     public void Require(ReadRange range)
     {
@@ -67,7 +72,7 @@ internal sealed class TransactionSnapshot
     /// Returns whether a commit above the snapshot makes a lock fail. Otherwise it gets the latest value.
     /// </summary>
     public bool MustBeUnchanged(ByteString key, LockPurpose purpose) =>
-        _isFixed && (purpose == LockPurpose.Write || Reads.Contains(key));
+        _isFixed && (purpose == LockPurpose.Write || Reads.Contains(key) || _unvalidatedReads?.Contains(key) == true);
 
     public void NoteLock(ByteString key, AcquiredLock taken, LockPurpose purpose)
     {
@@ -125,6 +130,7 @@ internal sealed class TransactionSnapshot
     {
         Reads.Clear();
         RequiredReads = null;
+        _unvalidatedReads = null;
         if (Current != Start)
             Release(Current);
         Release(Start);

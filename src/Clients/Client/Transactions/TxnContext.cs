@@ -21,6 +21,7 @@ internal sealed class TxnContext
         _connection = connection;
         Conflicts = new KeyedMutex<ByteString>(connection.Callers, connection.Environment.Time);
         StalledQueues = new StalledQueues(connection.Environment.Time);
+        ReservedRanges = new ReservedRanges(connection.Callers, connection.Environment.Time);
         Calls = new KeyedMutex<object>(connection.Callers, connection.Environment.Time);
         CounterShards = new CounterShards(Options.MinCounterShards, NextRandom);
         Locks = new LockResolver(this);
@@ -45,6 +46,8 @@ internal sealed class TxnContext
     public CounterShards CounterShards { get; }
 
     public StalledQueues StalledQueues { get; }
+
+    public ReservedRanges ReservedRanges { get; }
 
     /// <summary>Queues the concurrent calls of a transaction, or of its layer, that must run one at a time.</summary>
     public KeyedMutex<object> Calls { get; }
@@ -71,14 +74,11 @@ internal sealed class TxnContext
     /// <summary>Cancelled when the client is disposed of.</summary>
     public CancellationToken Closing => _closing.Token;
 
-    /// <exception cref="InvalidRequestException">The level is unknown, or the cluster doesn't have it.</exception>
+    /// <exception cref="InvalidRequestException">The level is unknown.</exception>
     public bool IsSerializable(TransactionOptions? options) =>
         (options?.Isolation ?? Options.Isolation) switch
         {
             TransactionIsolation.Snapshot => false,
-            TransactionIsolation.Serializable when IsTikv => throw new InvalidRequestException(
-                "TiKV has no serializable transactions: use snapshot isolation, or a cluster of TiKvActors"
-            ),
             TransactionIsolation.Serializable => true,
             var other => throw new InvalidRequestException($"isolation level {other} is unknown"),
         };

@@ -26,7 +26,8 @@ internal static partial class BenchCommand
 
     private static readonly Option<bool> _serializable = new("--serializable")
     {
-        Description = "Run serializable transactions: check at commit that the keys that were read are unchanged",
+        Description = "Check at commit that the keys that were read are unchanged; false means snapshot isolation",
+        DefaultValueFactory = _ => true,
     };
 
     private static readonly Option<bool> _sequence = new("--sequence")
@@ -100,12 +101,12 @@ internal static partial class BenchCommand
                 {
                     Reads = parsed.GetValue(_reads),
                     Keys = parsed.GetValue(_keyCount),
-                    Isolation = serializable ? TransactionIsolation.Serializable : null,
+                    Isolation = serializable ? TransactionIsolation.Serializable : TransactionIsolation.Snapshot,
                 };
                 var stored = new ScanWorkload(client, load.Keys);
                 var before = increment ? await load.SumAsync(cancellation) : 0;
                 var name =
-                    $"{(serializable ? "serializable " : "")}{(pessimistic ? "pessimistic " : "")}"
+                    $"{(serializable ? "" : "snapshot ")}{(pessimistic ? "pessimistic " : "")}"
                     + $"txn ({writes} keys{(increment ? ", incremented" : "")})";
                 var options = Load(parsed, name);
                 return await Run(

@@ -123,7 +123,10 @@ internal static class TxnCliCommand
         };
         var serializable = new Option<bool>("--serializable")
         {
-            Description = "Also fail if a key or range that the transaction has only read changes before it commits",
+            Description =
+                "Also fail if a key or range that the transaction has only read changes before it commits; "
+                + "false means snapshot isolation",
+            DefaultValueFactory = _ => true,
         };
         var command = new Command(
             "run",

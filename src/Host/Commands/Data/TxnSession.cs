@@ -24,7 +24,7 @@ internal sealed partial class TxnSession(
     public const string Steps =
         "get KEY, put KEY VALUE, insert KEY VALUE, delete KEY, lock KEY, scan --prefix PREFIX, scan [START [END]]";
 
-    public const string Operations = Steps + ", begin [pessimistic] [serializable], commit, rollback";
+    public const string Operations = Steps + ", begin [pessimistic] [serializable|snapshot], commit, rollback";
 
     private const string NotCommitted =
         "the transaction was not committed: it was rolled back, and none of its writes took effect";
@@ -43,11 +43,8 @@ internal sealed partial class TxnSession(
         words switch
         {
             [] => Task.CompletedTask,
-            ["begin", ..] when words.Skip(1).All(word => word is "pessimistic" or "serializable") => BeginAsync(
-                words.Contains("pessimistic"),
-                words.Contains("serializable"),
-                cancellation
-            ),
+            ["begin", ..] when words.Skip(1).Except(["pessimistic"]).ToList() is [] or ["serializable" or "snapshot"] =>
+                BeginAsync(words.Contains("pessimistic"), serializable: !words.Contains("snapshot"), cancellation),
             ["commit"] => CommitAsync(cancellation),
             ["rollback"] => RollBackAsync(),
             ["get", var key] => InTransactionAsync(
@@ -87,7 +84,7 @@ internal sealed partial class TxnSession(
         var options = new TransactionOptions
         {
             Pessimistic = pessimistic,
-            Isolation = serializable ? TransactionIsolation.Serializable : null,
+            Isolation = serializable ? TransactionIsolation.Serializable : TransactionIsolation.Snapshot,
         };
         _begun = await client.BeginAsync(options, cancellation);
     }

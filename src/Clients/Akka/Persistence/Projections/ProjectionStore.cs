@@ -31,6 +31,9 @@ internal sealed class ProjectionMovedException() : Exception("the projection is 
 /// </summary>
 internal sealed class ProjectionStore(string name, ITikvClient client, IServiceProvider services, Type handlerType)
 {
+    /// <summary>A handler has the client's isolation level, and belongs to no scope that the host has inherited.</summary>
+    private static readonly TransactionOptions _handlerOptions = new() { IgnoresAmbientTransaction = true };
+
     private readonly TupleKey _key = new("projection", name);
 
     /// <summary>Changes only with a rebuild, so the events don't wake its watch.</summary>
@@ -49,7 +52,7 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
                 await WriteAsync(transaction, state, cancellation).ConfigureAwait(false);
                 await transaction.PutAsync(_rebuildKey, "", cancellation).ConfigureAwait(false);
             },
-            options: null,
+            TransactionOptions.Internal,
             cancellation
         );
 
@@ -114,7 +117,7 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
                     );
                 }
             },
-            options: null,
+            _handlerOptions,
             cancellation
         );
 

@@ -55,7 +55,7 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
             var (head, snapshotTs, reached) = await transactions
                 .RunAsync(
                     transaction => NumberOldestAsync(transaction, index, watermark, cancellationToken),
-                    PluginTxnOptions.Options,
+                    TransactionOptions.Internal,
                     cancellationToken
                 )
                 .ConfigureAwait(false);

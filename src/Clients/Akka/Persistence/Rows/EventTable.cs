@@ -68,7 +68,7 @@ internal sealed class EventTable(ITransactionClient transactions, KeyLayout keys
             done = await transactions
                 .RunAsync(
                     transaction => DeleteSomeAsync(transaction, done + 1),
-                    PluginTxnOptions.Options,
+                    TransactionOptions.Internal,
                     cancellationToken
                 )
                 .ConfigureAwait(false);

@@ -92,7 +92,7 @@ internal sealed class EventWriter(
             try
             {
                 var heads = await transactions
-                    .RunAsync(transaction => AppendAsync(transaction, batch.Writes), PluginTxnOptions.Options)
+                    .RunAsync(transaction => AppendAsync(transaction, batch.Writes), TransactionOptions.Internal)
                     .ConfigureAwait(false);
                 foreach (var (write, head) in batch.Writes.Zip(heads))
                     write.Complete(head);

@@ -111,7 +111,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
     public Task ClaimAsync(string id, SnapshotFence fence, CancellationToken cancellationToken) =>
         transactions.RunAsync(
             transaction => PassFenceAsync(transaction, id, fence, isSave: false, cancellationToken),
-            PluginTxnOptions.Options,
+            TransactionOptions.Internal,
             cancellationToken
         );
 
@@ -131,7 +131,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
                 if (fence is not null && transaction.PrimaryKey is not null)
                     await PassFenceAsync(transaction, id, fence, isSave, cancellationToken).ConfigureAwait(false);
             },
-            PluginTxnOptions.Options,
+            TransactionOptions.Internal,
             cancellationToken
         );
 
