@@ -72,6 +72,32 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
     }
 
     [Fact]
+    public async Task Completion_that_retries_for_longer_than_the_lease_keeps_its_job()
+    {
+        var lease = TimeSpan.FromSeconds(3);
+        var completed = new TaskCompletionSource<int>();
+        await StartAsync(HandleAsync, options => options.LeaseDuration = lease);
+        await EnqueueAsync("a");
+
+        Assert.Equal(1, await completed.Task.WaitAsync(_timeout));
+
+        async Task HandleAsync(TikvJob<Mail> job, CancellationToken cancellationToken)
+        {
+            var watch = Stopwatch.StartNew();
+            await job.CompleteAsync(LoseForAWhileAsync, null, cancellationToken);
+            completed.SetResult(job.Attempt);
+
+            async Task LoseForAWhileAsync(ITransaction transaction)
+            {
+                var key = new TupleKey(_queue.Name, Guid.NewGuid());
+                await transaction.GetAsync(key, cancellationToken);
+                if (job.Attempt == 1 && watch.Elapsed < 1.5 * lease)
+                    await Transactions.RunAsync(other => other.PutAsync(key, ""), null, cancellationToken);
+            }
+        }
+    }
+
+    [Fact]
     public async Task Shutdown_hands_a_job_back_without_counting_its_attempt()
     {
         var attempts = new ConcurrentQueue<int>();

@@ -31,9 +31,11 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
     /// <summary>How long a shutdown waits for a cancelled handler, which may be nearly done.</summary>
     private static readonly TimeSpan _shutdownGrace = TimeSpan.FromSeconds(5);
 
-    /// <summary>Keeps a renewal from conflicting with the completion.</summary>
+    /// <summary>Keeps a renewal from conflicting with the first run of the completion.</summary>
     private readonly SemaphoreSlim _writing = new(1);
 
+    /// <summary>The transaction of that run; null unless a completion has begun one, and is still running.</summary>
+    private volatile ITransaction? _firstRun;
     private volatile bool _isCompleted;
     private volatile ExceptionDispatchInfo? _completionFailure;
     private bool _isLost;
@@ -106,11 +108,13 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
         }
         finally
         {
+            _firstRun = null;
             _writing.Release();
         }
 
         async Task<ITransaction> DeleteAndWriteAsync(ITransaction transaction)
         {
+            _firstRun ??= transaction;
             var deletion = worker.Store.ChangeAsync(transaction, job.Id, _ => null, cancellation, job.Claim);
             if (!await deletion.ConfigureAwait(false))
                 throw new JobLostException(
@@ -139,7 +143,8 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
         // A handler that has caught one of these has not done its work.
         _completionFailure?.Throw();
         cancellation.ThrowIfCancellationRequested();
-        await CompleteAsync(_ => Task.CompletedTask, options: null, CancellationToken.None).ConfigureAwait(false);
+        await CompleteAsync(_ => Task.CompletedTask, TransactionOptions.Internal, CancellationToken.None)
+            .ConfigureAwait(false);
     }
 
     private void CancelAtLeaseEnd(CancellationTokenSource cancellation, long requestedAt) =>
@@ -147,7 +152,11 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
 
     private async Task RenewAsync(CancellationTokenSource cancellation, CancellationToken stopping)
     {
-        if (_isLost || !_writing.Wait(0, CancellationToken.None))
+        if (_isLost)
+            return;
+        // Retries may outlast the lease, so they don't hold up a renewal. It costs them at most one more run.
+        var isAlone = _writing.Wait(0, CancellationToken.None);
+        if (!isAlone && _firstRun is not { IsOpen: false })
             return;
         try
         {
@@ -159,7 +168,8 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
 
             var requestedAt = Stopwatch.GetTimestamp();
             var isHeld = await TryChangeAsync("renew the lease of", Extend, stopping).ConfigureAwait(false);
-            _isLost = isHeld == false;
+            // Otherwise the completion may have deleted the job.
+            _isLost = isHeld == false && isAlone;
             if (_isLost)
                 cancellation.CancelAfter(TimeSpan.Zero);
             else if (isHeld == true)
@@ -167,7 +177,8 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
         }
         finally
         {
-            _writing.Release();
+            if (isAlone)
+                _writing.Release();
         }
 
         JobRecord Extend(JobRecord stored, DateTimeOffset now) =>

@@ -41,7 +41,8 @@ public sealed class TikvJob<T>
 
     /// <summary>
     /// Completes the job, in one transaction with other writes. Of all attempts, only one commits such a transaction.
-    /// The job's id is free in it, so it can enqueue a successor. Do slow work first: renewals wait for it.
+    /// The job's id is free in it, so it can enqueue a successor. Do slow work first: renewals of the lease wait for
+    /// the first run of <paramref name="body"/>.
     /// </summary>
     /// <param name="body">Runs as in <see cref="ITransactionClient.RunAsync"/>, so again after a conflict.</param>
     /// <exception cref="JobLostException">The worker no longer has the job. Nothing was written.</exception>
