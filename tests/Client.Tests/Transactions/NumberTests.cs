@@ -5,6 +5,7 @@ namespace TiKvActors.Client.Tests.Transactions;
 /// <summary>Tests <see cref="TikvSequence"/> and counters.</summary>
 public sealed class NumberTests
 {
+    private readonly VirtualTime _time = new();
     private readonly FakeCluster _cluster = new();
 
     private int Commits => _cluster.KvRequests.Count(sent => sent.Request is PrewriteRequest);
@@ -43,6 +44,52 @@ public sealed class NumberTests
         Assert.Equal(11, Commits);
         Assert.Equal("1024", _cluster.TxnValue("numbers"));
     }
+
+    [Fact]
+    public void Quiet_sequence_has_no_gaps() =>
+        _time.Run(async () =>
+        {
+            _cluster.Time = _time;
+            var sequence = new TikvSequence(await ConnectAsync(), "numbers");
+            for (var expected = 1; expected <= 10; expected++)
+            {
+                Assert.Equal(expected, await sequence.NextAsync());
+                _time.Pass(TikvSequence.MaxBlockAge);
+            }
+        });
+
+    /// <summary>Each seed mixes calls, pauses, new processes, and flashbacks with their fences.</summary>
+    [Fact]
+    public void Sequences_issue_no_number_again_that_a_flashback_has_kept() =>
+        _time.Run(async () =>
+        {
+            _cluster.Time = _time;
+            var client = await ConnectAsync();
+            for (var seed = 0; seed < 50; seed++)
+            {
+                var random = new Random(seed);
+                var key = $"numbers-{seed}";
+                var sequences = new List<TikvSequence> { new(client, key) };
+                var issued = new List<long>();
+                var states = new List<(string Stored, int Issued)> { ("0", 0) };
+                for (var step = 0; step < 30; step++)
+                {
+                    var sequence = sequences[random.Next(sequences.Count)];
+                    issued.AddRange(await TakeAsync(sequence, random.Next(1, 20)));
+                    Assert.True(issued.Distinct().Count() == issued.Count, $"seed {seed} has a duplicate");
+                    states.Add((_cluster.TxnValue(key)!, issued.Count));
+                    _time.Pass(TimeSpan.FromMilliseconds(random.Next(500)));
+                    if (random.Next(5) == 0)
+                        sequences.Add(new(client, key));
+                    if (random.Next(5) > 0)
+                        continue;
+                    states = states[..random.Next(1, states.Count)];
+                    issued = issued[..states[^1].Issued];
+                    _time.Pass(TikvSequence.MaxBlockAge);
+                    _cluster.PutTxn(key, states[^1].Stored);
+                }
+            }
+        });
 
     /// <summary>
     /// A caller that comes during a reservation must not get a number that was reserved before it came.

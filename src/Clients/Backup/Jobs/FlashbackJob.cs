@@ -3,6 +3,7 @@ using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Imports;
 using TiKvActors.Client;
+using TiKvActors.Client.Locks;
 using TiKvActors.Client.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -20,6 +21,14 @@ internal sealed class FlashbackJob(BulkClient cluster, TikvBytes start, TikvByte
     /// How long an interrupted flashback can be retried with the same timestamp. Its regions stay fenced until it is.
     /// </summary>
     private static readonly TimeSpan _barrierTtl = TimeSpan.FromDays(1);
+
+    /// <summary>
+    /// How long the regions stay fenced before they are reverted. By then, running clients no longer rely on the
+    /// definitions of tables, the blocks of sequences and the distributed locks that they had before.
+    /// </summary>
+    private static readonly TimeSpan _pause =
+        new[] { DefinitionLease.Term, TikvSequence.MaxBlockAge, new TikvLockOptions().Renewal }.Max()
+        + TimeSpan.FromSeconds(1);
 
     private readonly List<RowRange> _ranges = cluster.Connection.IsOutsideOfKeyspaces
         ? new KeysWithoutKeyspace(cluster, start, end).ToRanges()
@@ -57,6 +66,7 @@ internal sealed class FlashbackJob(BulkClient cluster, TikvBytes start, TikvByte
         try
         {
             await cluster.SendToRegionsAsync("closing a region", _ranges, Prepare, isExclusive: true, cancellation);
+            await Task.Delay(_pause, cancellation);
             commitTs = await cluster.TimestampAsync(cancellation);
             await cluster.SendToRegionsAsync(
                 "flashback of a region",

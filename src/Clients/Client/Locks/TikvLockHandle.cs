@@ -212,7 +212,8 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
         catch (Exception e) when (e is TikvException or ObjectDisposedException or InvalidDataException)
         {
             Key.LogFailure("renew", Key.Name, e.Message);
-            if (e is ObjectDisposedException)
+            // A flashback reverts the lock's record, so others can take the lock as soon as it has ended.
+            if (e is ObjectDisposedException or ServerErrorException { ClosedBy: not null })
                 Lose();
             else
                 Schedule(_renewal, Key.Options.Renewal / 5);

@@ -1,4 +1,5 @@
 using TiKvActors.Client.Transactions;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Client;
 
@@ -6,17 +7,22 @@ namespace TiKvActors.Client;
 /// Issues the numbers 1, 2, 3 and so on, each at most once among all sequences with the same key. Numbers are not part
 /// of the caller's transaction, so they don't make it conflict, and a rollback doesn't return them: there are gaps.
 /// <para>
-/// A sequence reserves blocks of numbers, the first of one number, and each further one twice as large. So keep the
-/// object, and share it. Its numbers increase, but another process may issue a lower one later. Thread-safe.
+/// A sequence reserves blocks of numbers, which grow with the demand. So keep the object, and share it. Its numbers
+/// increase, but another process may issue a lower one later. A flashback reverts the sequence with the data, so only
+/// numbers from the reverted time can be issued again. Thread-safe.
 /// </para>
 /// </summary>
 public sealed class TikvSequence
 {
-    private static readonly TransactionOptions _options = new() { Pessimistic = true };
+    /// <summary>The rest of an older block is dropped, because a flashback may have undone its reservation.</summary>
+    internal static readonly TimeSpan MaxBlockAge = TimeSpan.FromSeconds(3);
+
+    private static readonly TransactionOptions _options = TransactionOptions.Internal with { Pessimistic = true };
 
     private readonly ITransactionClient _transactions;
     private readonly byte[] _key;
     private readonly int _maxBlockSize;
+    private readonly TimeProvider _time;
 
     /// <summary>Guards the fields below.</summary>
     private readonly Lock _gate = new();
@@ -29,6 +35,7 @@ public sealed class TikvSequence
     private long _next;
     private int _left;
     private int _blockSize = 1;
+    private Block? _block;
 
     /// <summary>Creates a sequence, without asking the cluster.</summary>
     /// <param name="key">
@@ -46,6 +53,7 @@ public sealed class TikvSequence
         _transactions = transactions;
         _key = key.ToArray();
         _maxBlockSize = maxBlockSize;
+        _time = (transactions as IClientReader)?.Context.Time ?? TimeProvider.System;
     }
 
     /// <summary>Returns the next number. After any error, the call may be retried.</summary>
@@ -59,6 +67,7 @@ public sealed class TikvSequence
         bool isFirst;
         lock (_gate)
         {
+            DropBlockIfOld();
             if (_left > 0)
             {
                 _left--;
@@ -86,8 +95,7 @@ public sealed class TikvSequence
             var count = Math.Max(batch.Count, _blockSize);
             try
             {
-                var first = await ReserveAsync(count).ConfigureAwait(false);
-                Issue(first, count, batch);
+                Issue(await ReserveAsync(count).ConfigureAwait(false), batch);
             }
             catch (Exception e)
             {
@@ -109,31 +117,49 @@ public sealed class TikvSequence
         }
     }
 
-    /// <returns>The first of the numbers.</returns>
-    private Task<long> ReserveAsync(int count) =>
+    private Task<Block> ReserveAsync(int count) =>
         _transactions.RunAsync(
             async transaction =>
             {
+                var requestedAt = LeaseClockReading.Read(_time);
                 var stored = await transaction.LockAsync(_key).ConfigureAwait(false);
-                var before = CounterEncoding.Parse(_key, stored);
+                var before = Math.Max(CounterEncoding.Parse(_key, stored), _block?.Last ?? long.MinValue);
                 await transaction.PutAsync(_key, CounterEncoding.Format(checked(before + count))).ConfigureAwait(false);
-                return before + 1;
+                return new Block(before + 1, count, requestedAt);
             },
             _options
         );
 
     /// <summary>Serves the callers of a reservation. What is left goes to those that have come since.</summary>
-    private void Issue(long first, int count, List<TaskCompletionSource<long>> batch)
+    private void Issue(Block block, List<TaskCompletionSource<long>> batch)
     {
         lock (_gate)
         {
-            var later = Math.Min(count - batch.Count, _waiting.Count);
-            _next = first;
-            foreach (var waiter in batch.Concat(_waiting.Take(later)))
+            _block = block;
+            _next = block.First;
+            batch.ForEach(waiter => waiter.SetResult(_next++));
+            _left = block.Count - batch.Count;
+            _blockSize = (int)Math.Min(2L * _blockSize, _maxBlockSize);
+            DropBlockIfOld();
+            var later = Math.Min(_left, _waiting.Count);
+            foreach (var waiter in _waiting.Take(later))
                 waiter.SetResult(_next++);
             _waiting.RemoveRange(0, later);
-            _left = count - batch.Count - later;
-            _blockSize = (int)Math.Min(2L * _blockSize, _maxBlockSize);
+            _left -= later;
         }
+    }
+
+    /// <summary>Also limits the next block to what this one has issued, so that a quiet sequence has no gaps.</summary>
+    private void DropBlockIfOld()
+    {
+        if (_block is null || LeaseClockReading.Read(_time).Since(_block.RequestedAt) < MaxBlockAge)
+            return;
+        _left = 0;
+        _blockSize = (int)Math.Min(_next - _block.First, _maxBlockSize);
+    }
+
+    private sealed record Block(long First, int Count, LeaseClockReading RequestedAt)
+    {
+        public long Last => First + (Count - 1);
     }
 }

@@ -1,0 +1,44 @@
+using TiKvActors.Client;
+using TiKvActors.Client.Locks;
+
+namespace TiKvActors.Backup.Tests.Jobs;
+
+/// <summary>Tests that the clients that keep running notice a flashback.</summary>
+[Collection(nameof(SharedPlayground))]
+public sealed class RunningClientTests(SharedPlayground cluster)
+{
+    [Fact]
+    public async Task Flashback_ends_the_blocks_of_sequences_the_locks_and_the_cached_definitions()
+    {
+        var (_, client) = await cluster.CreateKeyspaceAsync();
+        var transactions = client.Transactions;
+        var users = new TikvTable<User, long>("user", user => user.Id);
+        var byName = users.Index("name", user => user.Name);
+        var running = new TikvSequence(transactions, "last-user");
+        await InsertAsync(running, 3);
+        var past = await client.Admin.GetTimestampAsync();
+        await users.DropIndexAsync(transactions, "name");
+        await using var held = await new TikvLockProvider(client).CreateLock("mutex").AcquireAsync();
+        await InsertAsync(running, 40);
+
+        await client.Backups.FlashbackAsync(default, default, past);
+
+        await InsertAsync(running, 5);
+        await InsertAsync(new TikvSequence(transactions, "last-user"), 70);
+        await InsertAsync(running, 70);
+        Assert.Equal(148, await users.CountAsync(transactions));
+        Assert.Equal(148, await byName.CountAsync(transactions));
+        await Eventually.TrueAsync(() => !held.IsHeld, "the lock is lost");
+
+        async Task InsertAsync(TikvSequence ids, int count)
+        {
+            for (var i = 0; i < count; i++)
+            {
+                var user = new User(await ids.NextAsync(), "Ada");
+                await transactions.RunAsync(transaction => users.InsertAsync(transaction, user));
+            }
+        }
+    }
+
+    private sealed record User(long Id, string Name);
+}
