@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using System.Transactions;
 using System.Xml.Linq;
 using Microsoft.AspNetCore.DataProtection;
 using Microsoft.AspNetCore.DataProtection.KeyManagement;
@@ -54,11 +55,78 @@ public sealed class DataProtectionTests(SharedCluster shared)
     }
 
     [Fact]
+    public async Task Ring_survives_the_loss_of_either_of_its_keys()
+    {
+        var client = shared.Cluster.Client;
+        var cookie = Protect("ada");
+        await client.Transactions.RunAsync(transaction => transaction.DeleteAsync(_ring));
+        Assert.Equal("ada", Unprotect(cookie));
+        await client.Raw.DeleteAsync(_ring);
+        Assert.Equal("ada", Unprotect(cookie));
+    }
+
+    [Fact]
+    public async Task Ring_is_shared_with_instances_that_know_only_the_raw_key()
+    {
+        var client = shared.Cluster.Client;
+        using var instance = NewInstance();
+        var keys = instance.GetRequiredService<IKeyManager>();
+        var now = DateTimeOffset.UtcNow;
+        var ours = keys.CreateNewKey(now, now.AddDays(90)).KeyId;
+        Assert.Contains($"{ours}", await client.Transactions.GetStringAsync(_ring));
+        var raw = XElement.Parse((await client.Raw.GetStringAsync(_ring))!);
+        var theirs = Guid.NewGuid();
+        raw.Add(new XElement(Assert.Single(raw.Elements())));
+        raw.Elements().Last().SetAttributeValue("id", theirs);
+        await client.Raw.PutAsync(_ring, raw.ToString());
+
+        Assert.Equal([ours, theirs], keys.GetAllKeys().Select(key => key.KeyId));
+        await client.Raw.DeleteAsync(_ring);
+        Assert.Equal([ours, theirs], keys.GetAllKeys().Select(key => key.KeyId));
+    }
+
+    [Fact]
+    public void Ring_is_created_within_a_TransactionScope()
+    {
+        string cookie;
+        using (new TransactionScope(TransactionScopeAsyncFlowOption.Enabled))
+            cookie = Protect("ada");
+        Assert.Equal("ada", Unprotect(cookie));
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Ring_works_in_a_cluster_without_transactions()
+    {
+        await using var cluster = await PlaygroundProcess.StartAsync("--ephemeral --stores 1 --api v1ttl");
+        await using var instance = new ServiceCollection()
+            .AddTikvClient(cluster.Endpoint)
+            .AddDataProtection()
+            .PersistKeysToTikv()
+            .Services.BuildServiceProvider();
+        var protector = instance.GetDataProtector("cookies");
+        Assert.Equal("ada", protector.Unprotect(protector.Protect("ada")));
+        Assert.Contains("<key ", await cluster.Client.Raw.GetStringAsync("data-protection/keys"));
+    }
+
+    [Fact]
     public void Application_keeps_the_name_that_it_has_set()
     {
         using var instance = NewInstance(protection => protection.SetApplicationName("shop"));
         var options = instance.GetRequiredService<IOptions<DataProtectionOptions>>().Value;
         Assert.Equal("shop", options.ApplicationDiscriminator);
+    }
+
+    private string Protect(string text)
+    {
+        using var instance = NewInstance();
+        return instance.GetDataProtector("cookies").Protect(text);
+    }
+
+    private string Unprotect(string cookie)
+    {
+        using var instance = NewInstance();
+        return instance.GetDataProtector("cookies").Unprotect(cookie);
     }
 
     private ServiceProvider NewInstance(Action<IDataProtectionBuilder>? configure = null, string? keyspace = null)

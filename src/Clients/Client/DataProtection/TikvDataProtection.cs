@@ -20,7 +20,7 @@ public static class TikvDataProtection
     /// cluster is unavailable, the application starts after the client's timeout, and loads the keys on first use.
     /// </remarks>
     /// <param name="builder">The result of <c>AddDataProtection</c>.</param>
-    /// <param name="key">The raw key whose value is the key ring, in XML.</param>
+    /// <param name="key">The name of the transactional key and the raw key that hold the ring, in XML.</param>
     /// <param name="clientName">
     /// The name of a keyed client. Null: the client of <c>AddTikvClient</c> or <c>AddTikvNode</c>.
     /// </param>
@@ -38,7 +38,7 @@ public static class TikvDataProtection
             .AddOptions<KeyManagementOptions>()
             .Configure<IServiceProvider>(
                 (options, provider) =>
-                    options.XmlRepository = new KeyRingRepository(provider.GetTikvClient(clientName).Raw, key)
+                    options.XmlRepository = new KeyRingRepository(provider.GetTikvClient(clientName), key)
             );
         return builder;
     }
