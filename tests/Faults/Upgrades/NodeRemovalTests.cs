@@ -55,7 +55,9 @@ public sealed class NodeRemovalTests(ITestOutputHelper print)
                 (await cluster.TryAsync("ctl", "store", "show", cluster.AddressOf(2))).Output.Contains("disconnected"),
             "PD notices the dead node"
         );
-        Assert.Contains("warning: PD needs 3 members", await RemoveAsync(cluster, 2));
+        var removal = await cluster.TryAsync("ctl", "cluster", "remove", cluster.AddressOf(2));
+        Assert.Equal(1, removal.ExitCode);
+        Assert.Contains("PD needs 3 members", removal.Error);
         await cluster.RunAsync("ctl", "store", "cancel-remove", cluster.AddressOf(2));
         await cluster.StartAsync(2);
         Assert.Equal([0, 1, 2], await PdNodesAsync(cluster));

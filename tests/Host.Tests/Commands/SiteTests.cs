@@ -54,6 +54,11 @@ public sealed class SiteTests
         await IsAsync("PD in b, leaders in b c, survives site a");
         await RunAsync("site remove --keyspace orders");
         await IsAsync("PD in b, leaders in b, survives site a");
+        await RunAsync("placement set lone --start x --end y --count 1");
+        var missed = await TryAsync($"ctl site set b a c --endpoint {inB}");
+        Assert.Equal(1, missed.ExitCode);
+        Assert.Contains("The goal is not met", missed.Error);
+        await RunAsync("site show");
         Assert.Equal(0, await playground.TerminateAsync());
         Assert.Contains(
             "was created with --sites a=2,b=2,c=1",

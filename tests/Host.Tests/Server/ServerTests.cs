@@ -290,8 +290,8 @@ public class ServerTests(ITestOutputHelper print)
             "--timeout",
             "60"
         );
-        Assert.Equal(0, exitCode);
-        Assert.Contains("warning: PD needs 3 members", error, StringComparison.Ordinal);
+        Assert.Equal(1, exitCode);
+        Assert.Contains("PD needs 3 members", error, StringComparison.Ordinal);
         Assert.DoesNotContain(
             "region",
             (await cluster.TryAsync("ctl", "store", "list")).Error,

@@ -20,7 +20,10 @@ public sealed class AccessClusterTests
             "the store has saved a policy"
         );
         await TypeAsync(cluster, "stop 3", "stopped");
-        Assert.Contains("no response from", await cluster.RunAsync("admin", 0, "ctl user remove guest"));
+        Assert.Contains("no response from", await cluster.RunAsync("admin", 0, "ctl user grant guest read shop"));
+        Assert.Contains("no response from", await cluster.RunAsync("admin", 1, "ctl user revoke guest read shop"));
+        Assert.Contains("no response from", await cluster.RunAsync("admin", 1, "ctl access enable"));
+        Assert.Contains("no response from", await cluster.RunAsync("admin", 1, "ctl user remove guest"));
         await TypeAsync(cluster, "stop 2", "stopped");
         await TypeAsync(cluster, "stop 1", "stopped");
         File.Delete(cluster.FileOf("store-2", "access"));

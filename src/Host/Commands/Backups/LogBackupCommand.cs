@@ -46,7 +46,7 @@ internal sealed class LogBackupCommand(CommonOptions common)
         var command = new Command(
             "start",
             """
-            Take a full backup of transactional keys, and then log all their changes
+            Take a full backup, and then log all changes of transactional keys
 
             The node that runs PD writes the log, so every PD node needs the location, any credentials, and the
             encryption key. Paths must be absolute.
@@ -98,6 +98,7 @@ internal sealed class LogBackupCommand(CommonOptions common)
         var name = NameArgument();
         var help =
             "Stop a log backup after its next checkpoint; it can still be restored\n\n"
+            + "The exit status is 1 if the log ends before the present, as that of a paused or failing task does.\n\n"
             + $"Example: tkv backup log stop {DefaultName}";
         return WithAction(new Command("stop", help) { name }, (client, parsed, output, cancellation) =>
             RemoveAsync(client, parsed.GetRequiredValue(name), output, cancellation)
@@ -149,6 +150,11 @@ internal sealed class LogBackupCommand(CommonOptions common)
         output.Message(
             $"removed log backup task {name}; restorable: {WindowOf(info, await client.GetClockAsync(cancellation))}"
         );
+        if (info.RestorableFrom == 0 || info.Checkpoint < now)
+            throw new CommandException(
+                ExitCode.Failed,
+                "the task is stopped, but its log cannot restore the latest changes"
+            );
     }
 
     private static async Task WaitAsync(
@@ -171,6 +177,8 @@ internal sealed class LogBackupCommand(CommonOptions common)
             await Task.Delay(_pollInterval, cancellation);
         }
 
+        if (info.State == LogBackupState.Paused)
+            throw new CommandException(ExitCode.Failed, $"log backup task {name} was paused meanwhile");
         if (info.State == LogBackupState.Failing)
             throw new CommandException(
                 ExitCode.Failed,

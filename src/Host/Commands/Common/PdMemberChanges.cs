@@ -40,32 +40,29 @@ internal sealed class PdMemberChanges(AdminApi admin, Output output, TimeSpan ti
         return await CompleteAsync(members, newId, list => IsVoter(list, newId) && IsGone(list, oldId));
     }
 
-    /// <summary>Waits until PD has made the changes that it wants. Warns if it needs an administrator.</summary>
+    /// <summary>Waits until PD has made the changes that it wants.</summary>
+    /// <exception cref="CommandException">PD needs an administrator, or more time.</exception>
     public Task AwaitPdAsync() =>
         PollAsync(async () => await ReadPdProgressAsync() is { Length: > 0 } progress ? progress : null);
 
-    /// <summary>Waits until PD has removed a node's member. Warns if it needs an administrator for that.</summary>
-    /// <returns>False if the node still has its member.</returns>
-    public async Task<bool> AwaitRemovalAsync(string address)
-    {
-        var isRemoved = false;
-        await PollAsync(async () =>
+    /// <summary>Waits until PD has removed a node's member.</summary>
+    /// <inheritdoc cref="AwaitPdAsync"/>
+    public Task AwaitRemovalAsync(string address) =>
+        PollAsync(async () =>
         {
             var members = await admin.Members.ListAsync(cancellation);
-            isRemoved = !members.Any(m => m.Address == address && m.Role != Role.Removed);
-            return isRemoved ? null : await ReadPdProgressAsync();
+            return members.Any(m => m.Address == address && m.Role != Role.Removed)
+                ? await ReadPdProgressAsync()
+                : null;
         });
-        return isRemoved;
-    }
 
-    /// <returns>Null after a warning that PD is stuck; empty if PD has nothing to do.</returns>
-    private async Task<string?> ReadPdProgressAsync()
+    /// <returns>Empty if PD has nothing to do.</returns>
+    private async Task<string> ReadPdProgressAsync()
     {
         var replication = await admin.Stores.GetReplicationAsync(cancellation);
-        if (!replication.AreMembersStuck)
-            return replication.MembersProgress;
-        output.Alert($"warning: {replication.MembersProgress}");
-        return null;
+        if (replication.AreMembersStuck)
+            throw new CommandException(ExitCode.Failed, $"{Incomplete}: {replication.MembersProgress}");
+        return replication.MembersProgress;
     }
 
     /// <param name="subject">The member whose progress is reported.</param>

@@ -116,6 +116,7 @@ internal sealed class WatchCommand
         );
         var cursor = options.From;
         var left = parsed.GetValue(_limit);
+        var exitCode = ExitCode.Done;
         try
         {
             await foreach (var update in client.WatchAsync(range, options, cancellation))
@@ -133,7 +134,12 @@ internal sealed class WatchCommand
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
-            // This is how a watch usually ends.
+            // This is how a watch without a limit ends.
+            if (left > 0)
+            {
+                output.Message("tkv: interrupted before the limit");
+                exitCode = ExitCode.Failed;
+            }
         }
         catch (IOException e) when (e.HResult == BrokenPipe)
         {
@@ -142,7 +148,7 @@ internal sealed class WatchCommand
 
         if (cursor is not null)
             output.Message($"to resume: --from {cursor}");
-        return ExitCode.Done;
+        return exitCode;
     }
 
     private KeyRange ReadRange(ParseResult parsed)

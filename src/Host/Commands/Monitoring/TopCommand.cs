@@ -62,7 +62,9 @@ internal static class TopCommand
                 }
                 catch (OperationCanceledException) when (ending.IsCancellationRequested)
                 {
-                    // Ctrl-C or q: the normal way to end.
+                    // Ctrl-C or q is the normal way to end, unless the caller wants a number of snapshots.
+                    if (parsed.GetValue(count) > 0)
+                        throw;
                 }
 
                 return ExitCode.Done;

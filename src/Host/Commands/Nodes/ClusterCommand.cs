@@ -144,7 +144,8 @@ internal static class ClusterCommand
             "remove",
             "Remove a node permanently, dead or alive, with its store and its PD membership\n\n"
                 + "Its data moves to other stores. If PD needs its member, another node takes that over first.\n"
-                + "The command can be interrupted and repeated. The exit status is 3 if there is no such node.\n\n"
+                + "The command waits for that, but not for the data. It can be interrupted and repeated.\n"
+                + "The exit status is 1 if the node stays a PD node, and 3 if there is no such node.\n\n"
                 + "Example: tkv ctl cluster remove 10.0.0.3:2551"
         )
         {
@@ -171,9 +172,8 @@ internal static class ClusterCommand
             else if (member is not null)
                 await admin.Members.RetireAsync(member.Id, cancellation);
             var group = new PdMemberChanges(admin, output, common.Timeout(parsed), cancellation);
-            if (!await group.AwaitRemovalAsync(address))
-                output.Message($"{address} stays a PD node until then");
-            else if (store is null)
+            await group.AwaitRemovalAsync(address);
+            if (store is null)
                 output.Message($"{address} is removed; stop its process if it still runs");
             else if (member is not null)
                 output.Message($"{address} is no longer a PD node");

@@ -38,7 +38,9 @@ internal sealed class SiteCommand(CommonOptions common)
             "show",
             "Show the sites, the plans, and which failures the cluster survives\n\nExample: tkv ctl site show"
         );
-        return common.WithExitCode(command, (tikv, _, output, cancellation) => ShowAsync(tikv, output, cancellation));
+        return common.WithExitCode(command, (tikv, _, output, cancellation) =>
+            ShowAsync(tikv, output, requiresGoal: false, cancellation)
+        );
     }
 
     private Command Set()
@@ -71,6 +73,7 @@ internal sealed class SiteCommand(CommonOptions common)
             Write the placement rules that spread the cluster or a keyspace over sites
 
             A site without voters gets a learner of each region, which serves reads nearby.
+            The exit status is 1 if the cluster should survive the loss of a site, but would not.
 
             Example: tkv ctl site set a b c
             Example: tkv ctl site set b a --survive node --keyspace orders
@@ -94,7 +97,17 @@ internal sealed class SiteCommand(CommonOptions common)
                 goal,
                 parsed.GetValue(voters) ?? count
             );
-            return ApplyAsync(plan with { Keyspace = parsed.GetValue(_keyspace) }, tikv, parsed, output, cancellation);
+            return ApplyAsync(
+                plan with
+                {
+                    Keyspace = parsed.GetValue(_keyspace),
+                },
+                tikv,
+                parsed,
+                output,
+                requiresGoal: true,
+                cancellation
+            );
         });
     }
 
@@ -126,6 +139,7 @@ internal sealed class SiteCommand(CommonOptions common)
                 tikv,
                 parsed,
                 output,
+                requiresGoal: false,
                 cancellation
             );
         });
@@ -162,6 +176,7 @@ internal sealed class SiteCommand(CommonOptions common)
         TikvClient tikv,
         ParseResult parsed,
         Output output,
+        bool requiresGoal,
         CancellationToken cancellation
     )
     {
@@ -186,7 +201,7 @@ internal sealed class SiteCommand(CommonOptions common)
             },
             cancellation
         );
-        return await ShowAsync(tikv, output, cancellation);
+        return await ShowAsync(tikv, output, requiresGoal, cancellation);
     }
 
     /// <summary>Counts by the nodes' responses, because PD takes longer to notice a failure.</summary>
@@ -195,7 +210,13 @@ internal sealed class SiteCommand(CommonOptions common)
 
     private static string Owner(string? keyspace) => keyspace is null ? "the cluster" : $"keyspace {keyspace}";
 
-    private static async Task<int> ShowAsync(TikvClient tikv, Output output, CancellationToken cancellation)
+    /// <param name="requiresGoal">Fail if the cluster would not survive what its plans promise.</param>
+    private static async Task<int> ShowAsync(
+        TikvClient tikv,
+        Output output,
+        bool requiresGoal,
+        CancellationToken cancellation
+    )
     {
         var plans = await tikv.Admin.Sites.ListAsync(cancellation);
         var progress = await SitePlanProgress.ReadAsync(
@@ -216,7 +237,17 @@ internal sealed class SiteCommand(CommonOptions common)
             output.JsonLine(json => WriteJson(json, sites, plans, progress, report));
         else
             Print(output, sites, plans, progress, report);
-        return ExitCode.Done;
+        var isGoalMissed =
+            plans.Any(plan => plan.Keyspace is null)
+            && plans.All(plan => plan.Survives == SurvivalGoal.Site)
+            && progress.IsDone
+            && sites.Exists(site => report.Survival.Any(s => s.Failure == $"site {site.Name}" && s.Stops.Length > 0));
+        if (!isGoalMissed)
+            return ExitCode.Done;
+        output.Message(
+            "\nThe goal is not met. Check the PD nodes, and other rules that replace the plan: tkv ctl placement show"
+        );
+        return requiresGoal ? ExitCode.Failed : ExitCode.Done;
     }
 
     private static void Print(
@@ -267,16 +298,6 @@ internal sealed class SiteCommand(CommonOptions common)
         FindingPrinter.PrintSurvival(report, output);
         if (FindingPrinter.Worst(report) > Finding.Types.Severity.Note)
             output.Message($"\n{report.Findings[0].Problem} See tkv ctl diagnose");
-        else if (
-            plans.Count > 0
-            && plans.All(plan => plan.Survives == SurvivalGoal.Site)
-            && progress.IsDone
-            && sites.Exists(site => report.Survival.Any(s => s.Failure == $"site {site.Name}" && s.Stops.Length > 0))
-        )
-            output.Message(
-                "\nThe goal is not met. Check the PD nodes, and other rules that replace the plan: "
-                    + "tkv ctl placement show"
-            );
     }
 
     private static void WriteJson(

@@ -255,7 +255,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
     private Command Merge() =>
         StartOperator(
             "merge",
-            "Merge a region into an adjacent one\n\nPD merges small regions automatically.\n\n"
+            "Start to merge a region into an adjacent one\n\nPD merges small regions automatically.\n\n"
                 + "Example: tkv ctl region merge 4 8",
             [Id(), new("INTO") { Description = "Id of the adjacent region that takes over the keys" }],
             stores: [],
@@ -265,7 +265,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
     private Command TransferLeader() =>
         StartOperator(
             "transfer-leader",
-            "Transfer a region's leadership to another store\n\nExample: tkv ctl region transfer-leader 4 2",
+            "Start to transfer a region's leadership to another store\n\nExample: tkv ctl region transfer-leader 4 2",
             [Id()],
             [NodeReference.Argument("STORE", "The new leader's store, which must have a replica")],
             (scheduling, ids, cancellation) => scheduling.TransferLeaderAsync(ids[0], ids[1], cancellation)
@@ -274,7 +274,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
     private Command TransferPeer() =>
         StartOperator(
             "transfer-peer",
-            "Move a replica of a region from one store to another\n\nExample: tkv ctl region transfer-peer 4 5 6",
+            "Start to move a replica of a region from one store to another\n\nExample: tkv ctl region transfer-peer 4 5 6",
             [Id()],
             [
                 NodeReference.Argument("FROM", "The store that has the replica"),
@@ -286,7 +286,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
     private Command Scatter() =>
         StartOperator(
             "scatter",
-            "Move the replicas and the leader of a region to stores with few regions\n\n"
+            "Start to move the replicas and the leader of a region to stores with few regions\n\n"
                 + "Example: tkv ctl region scatter 4",
             [Id()],
             stores: [],

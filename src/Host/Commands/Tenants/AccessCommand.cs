@@ -23,17 +23,22 @@ internal sealed class AccessCommand(CommonOptions common)
                 async (tikv, _, output, cancellation) =>
                     PrintGrants(output, await tikv.Admin.Access.GetAsync(cancellation))
             ),
-            GrantCommand("grant", "Give a user a grant", (access, grant, cancellation) =>
-                access.GrantAsync(grant, cancellation)
+            GrantCommand("grant", "Give a user a grant", async (access, grant, output, cancellation) =>
+                Warn(output, await access.GrantAsync(grant, cancellation))
             ),
-            GrantCommand("revoke", "Revoke a grant, also for open connections", (access, grant, cancellation) =>
-                access.RevokeAsync(grant, cancellation)
+            GrantCommand(
+                "revoke",
+                "Revoke a grant, also for open connections",
+                async (access, grant, _, cancellation) =>
+                    RequireConfirmed(await access.RevokeAsync(grant, cancellation))
             ),
             WithAction(
                 new Command("remove", "Revoke all grants of a user\n\nExample: tkv ctl user remove shop-app") { _user },
                 async (tikv, parsed, output, cancellation) =>
                 {
-                    Warn(output, await tikv.Admin.Access.RemoveUserAsync(parsed.GetRequiredValue(_user), cancellation));
+                    RequireConfirmed(
+                        await tikv.Admin.Access.RemoveUserAsync(parsed.GetRequiredValue(_user), cancellation)
+                    );
                     output.Message($"user {parsed.GetValue(_user)} has no grants any more");
                 }
             ),
@@ -112,7 +117,7 @@ internal sealed class AccessCommand(CommonOptions common)
     private Command GrantCommand(
         string verb,
         string description,
-        Func<AccessApi, UserGrant, CancellationToken, Task<IReadOnlyList<string>>> make
+        Func<AccessApi, UserGrant, Output, CancellationToken, Task> make
     )
     {
         var privilege = new Argument<string>("GRANT")
@@ -140,7 +145,7 @@ internal sealed class AccessCommand(CommonOptions common)
                 Enum.Parse<Privilege>(parsed.GetRequiredValue(privilege), ignoreCase: true),
                 parsed.GetValue(keyspace)
             );
-            Warn(output, await make(tikv.Admin.Access, grant, cancellation));
+            await make(tikv.Admin.Access, grant, output, cancellation);
             var now = await tikv.Admin.Access.GetAsync(cancellation);
             PrintGrants(
                 output,
@@ -158,7 +163,14 @@ internal sealed class AccessCommand(CommonOptions common)
             new Command(verb, $"{description}\n\nExample: tkv ctl access {verb}"),
             async (tikv, _, output, cancellation) =>
             {
-                Warn(output, await tikv.Admin.Access.SetEnabledAsync(isEnabled, cancellation));
+                var unconfirmed = await tikv.Admin.Access.SetEnabledAsync(isEnabled, cancellation);
+                // A busy node can miss the one second that it has to confirm a change.
+                if (unconfirmed.Count > 0)
+                    unconfirmed = await tikv.Admin.Access.SetEnabledAsync(isEnabled, cancellation);
+                if (isEnabled)
+                    RequireConfirmed(unconfirmed);
+                else
+                    Warn(output, unconfirmed);
                 PrintState(output, isEnabled);
             }
         );
@@ -203,6 +215,17 @@ internal sealed class AccessCommand(CommonOptions common)
         };
 
     private static string NameOf(Privilege privilege) => privilege.ToString().ToLowerInvariant();
+
+    /// <summary>Fails a change that takes access away, unless all nodes have confirmed it.</summary>
+    private static void RequireConfirmed(IReadOnlyList<string> unconfirmed)
+    {
+        if (unconfirmed.Count > 0)
+            throw new CommandException(
+                ExitCode.Failed,
+                $"the change is recorded, but there is no response from {string.Join(", ", unconfirmed)}. "
+                    + "A node that still runs may allow the former access until it reaches PD"
+            );
+    }
 
     private static void Warn(Output output, IReadOnlyList<string> unconfirmed)
     {
