@@ -29,7 +29,12 @@ public abstract class BackupTestBase : RowTestBase, IDisposable
     }
 
     /// <summary>Returns a progress that holds a job after its first pages of rows, for one action each.</summary>
-    protected static IProgress<TransferProgress> Between(params Func<Task>[] actions) => new Interludes(new(actions));
+    protected static IProgress<TransferProgress> Between(params Func<Task>[] actions) =>
+        new Interludes(new(actions), minKeys: 1);
+
+    /// <summary>Returns a progress that holds a backup for an action before it reads any row.</summary>
+    protected static IProgress<TransferProgress> AtStart(Func<Task> action) =>
+        new Interludes(new([action]), minKeys: 0);
 
     /// <summary>Cancels a job after its first page of rows.</summary>
     protected static async Task InterruptAsync(Func<IProgress<TransferProgress>, CancellationToken, Task> job)
@@ -38,11 +43,11 @@ public abstract class BackupTestBase : RowTestBase, IDisposable
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => job(Between(stop.CancelAsync), stop.Token));
     }
 
-    private sealed class Interludes(Queue<Func<Task>> actions) : IProgress<TransferProgress>
+    private sealed class Interludes(Queue<Func<Task>> actions, long minKeys) : IProgress<TransferProgress>
     {
         public void Report(TransferProgress value)
         {
-            if (value is { Step: "back up" or "write", Keys: > 0 } && actions.TryDequeue(out var action))
+            if (value is { Step: "back up" or "write" } && value.Keys >= minKeys && actions.TryDequeue(out var action))
                 Task.Run(action).GetAwaiter().GetResult();
         }
     }

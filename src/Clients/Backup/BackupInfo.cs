@@ -74,6 +74,9 @@ public sealed class BackupInfo
     /// <summary>The ids of the placement rules. Empty if <see cref="Sections"/> is null.</summary>
     public IReadOnlyList<string> PlacementRules { get; init; } = [];
 
+    /// <summary>The number of keys of etcd's API. 0 if <see cref="Sections"/> is null.</summary>
+    public int EtcdKeys { get; init; }
+
     /// <summary>
     /// The grants and limits that applied to the keys, without the sizes of keyspaces. Null if <see cref="Sections"/>
     /// is, or if release 1.0.0-rc.1 has taken the backup.

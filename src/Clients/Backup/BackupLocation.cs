@@ -286,10 +286,13 @@ public sealed class BackupLocation : IDisposable
                 $"{this} has backups of the clusters {string.Join(", ", clusters)}: give the name of one"
             );
         var complete = all.Where(backup => backup.State == BackupState.Complete).ToList();
-        // The full backups of log backup tasks lack raw keys.
+        // A log backup task may have other keys than the location's ordinary backups.
         var logs = await ListLogNamesAsync(cancellation);
         if (complete.FindAll(backup => !logs.Exists(log => LogFiles.Owns(log, backup))) is [_, ..] others)
             complete = others;
+        // A task's backups from earlier releases lack raw keys.
+        else if (complete.FindAll(backup => BackupPlan.HasBothKinds(backup.Scope)) is [_, ..] whole)
+            complete = whole;
         if (complete.Skip(1).Any(backup => !BackupPlan.HaveSameScope(complete[0], backup)))
             throw new InvalidRequestException(
                 $"{this} has backups that may be of different keyspaces or ranges: give the name of one"

@@ -142,6 +142,7 @@ public sealed record RestoreOptions : TransferOptions
 
     /// <summary>
     /// Takes the transactional keys as they were at this timestamp, from a log and the newest full backup before it.
+    /// Raw keys are those of that backup, and are skipped in a keyspace that has some.
     /// <see cref="ulong.MaxValue"/> is the end of the log. <see cref="Name"/> may then name the log or the full backup.
     /// </summary>
     public ulong? ToTimestamp { get; init; }

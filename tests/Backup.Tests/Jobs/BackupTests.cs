@@ -275,6 +275,27 @@ public sealed class BackupTests(SharedPlayground cluster) : BackupTestBase
     }
 
     [Fact]
+    public async Task KvDeleteRange_before_the_first_read_discards_a_backup()
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        for (var round = 0; round < 10; round++)
+        {
+            await CommitAsync(client, ("k", "erased"));
+            var options = new BackupOptions
+            {
+                Keyspace = name,
+                Progress = AtStart(() => DestroyRangeAsync(client, name)),
+            };
+            var failure = await Assert.ThrowsAnyAsync<BackupException>(() =>
+                client.Backups.CreateAsync(Location, options)
+            );
+            Assert.Contains("KvDeleteRange", failure.Message);
+        }
+
+        Assert.Empty(await Location.ListAsync());
+    }
+
+    [Fact]
     public async Task Backup_right_after_KvDeleteRange_succeeds()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();

@@ -95,6 +95,67 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
         Assert.Equal(["feed-1.kept", "feed-1.new"], (await Location.ListAsync()).Select(backup => backup.Name));
     }
 
+    [Fact]
+    public async Task Log_backup_takes_a_full_backup_if_its_newest_one_lacks_raw_keys()
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        await FillAsync(client);
+        var log = Location.LogOf("feed-1@log", key: null);
+        var old = new BackupOptions
+        {
+            Name = "feed-1.0",
+            Keyspace = name,
+            Kinds = KeyKinds.Transactional,
+        };
+        await client.Backups.CreateAsync(Location, old);
+        await InterruptAsync(
+            (progress, stop) =>
+                client.Backups.CreateAsync(
+                    Location,
+                    old with
+                    {
+                        Name = "feed-1.1",
+                        Progress = progress,
+                        BytesPerSecond = SmallPages,
+                    },
+                    stop
+                )
+        );
+        var (manifest, content) = await Location.FilesOf(old.Name, key: null).ReadCompleteAsync(default);
+        var now = await client.Admin.GetTimestampAsync();
+        await new BackupLogWriter(log, from: 10, segmentLength: 1).CheckpointAsync(
+            now,
+            manifest.Summary,
+            content,
+            default
+        );
+        var keeper = new LogBackupRetention(
+            new BulkClient(client),
+            Location,
+            log,
+            new() { Keyspace = name },
+            TimeSpan.FromDays(1)
+        );
+
+        await keeper.TendAsync(_ => { }, default);
+        await keeper.TendAsync(_ => { }, default);
+
+        Assert.Equal(3, (await Location.ListAsync()).Count);
+        Assert.Equal(2 * Rows.Count, (await Location.GetAsync()).Keys);
+    }
+
+    [Fact]
+    public async Task Stop_fails_if_the_log_lacks_the_latest_changes()
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        await cluster.RunAsync(0, "backup", "log", "start", $"{Location}", name, "--keyspace", name);
+        await cluster.RunAsync(0, "backup", "log", "pause", name);
+        await CommitAsync(client, ("k", "not logged"));
+
+        Assert.Contains("latest changes", (await cluster.RunAsync(1, "backup", "log", "stop", name)).Error);
+        Assert.Null(await client.Admin.LogBackups.GetAsync(name));
+    }
+
     [ProgramFact("mkfifo")]
     public async Task Removal_waits_until_the_log_backup_has_stopped()
     {

@@ -68,6 +68,10 @@ internal sealed record ManifestContent(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public SavedPolicies? Policies { get; init; }
 
+    /// <summary>Null unless the backup is of the whole cluster, and that has such keys.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyList<SavedEtcdKey>? EtcdKeys { get; init; }
+
     /// <summary>The data files of a log's segment, whose sections have no parts. Null in a full backup.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public IReadOnlyList<DataFile>? LogFiles { get; init; }
@@ -112,6 +116,8 @@ internal sealed record SavedPolicies(AccessPolicy Access, IReadOnlyList<BackupSc
 
 internal sealed record SavedKeyspace(uint Id, string Name, KeyspaceState State);
 
+internal sealed record SavedEtcdKey(ByteString Key, ByteString Value);
+
 /// <param name="Parts">In key order. In a complete backup they cover the range.</param>
 internal sealed record ManifestSection(RowRange Range, IReadOnlyList<SavedRange> Parts)
 {
@@ -149,6 +155,9 @@ internal sealed record DataFile(string Name, long StoredBytes, ByteString Sha256
 /// <param name="Content">Null if it is encrypted, and no key was given.</param>
 internal sealed record Manifest(ManifestSummary Summary, ManifestContent? Content, bool IsEncrypted)
 {
+    /// <summary>The full backup on which a log was replayed to get this manifest; otherwise null.</summary>
+    public BackupInfo? ReplayedOn { get; init; }
+
     public bool IsComplete => Summary.EndTimestamp != 0;
 
     public BackupInfo ToInfo(string name) =>
@@ -174,6 +183,7 @@ internal sealed record Manifest(ManifestSummary Summary, ManifestContent? Conten
             Sections = Content?.Sections.Select(section => section.Range.ToSection(section.Sum())).ToList(),
             Settings = Content?.Settings.ToDictionary() ?? [],
             PlacementRules = Content?.PlacementRules.Select(rule => rule.Name).ToList() ?? [],
+            EtcdKeys = Content?.EtcdKeys?.Count ?? 0,
             Access = Content?.Policies is { } policies ? AccessInfo.Of(policies.Access) : null,
             Schedules = Content?.Policies?.Schedules.Select(schedule => schedule.Name).ToList() ?? [],
         };

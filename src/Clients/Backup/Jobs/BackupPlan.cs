@@ -55,6 +55,8 @@ internal static class BackupPlan
             ranges = new KeysWithoutKeyspace(cluster, options.Start, options.End).ToRanges();
         var settings = await cluster.Admin.Scheduling.GetSettingsAsync(cancellationToken: cancellation);
         var rules = await cluster.Admin.Rules.ListAsync(cancellation);
+        var isWhole = only is null && !HasRange(options) && options.Kinds == KeyKinds.All;
+        var etcdKeys = isWhole ? await new EtcdKeys(cluster).ReadAsync(cancellation) : [];
         return (
             new ManifestSummary(
                 cluster.Admin.ClusterId,
@@ -72,6 +74,7 @@ internal static class BackupPlan
                 RuleGroups = await cluster.Admin.Rules.ListGroupsAsync(cancellation),
                 LacksDefaultRule = rules.All(rule => rule.Status.Rule.Name != Protocol.PlacementRule.DefaultId),
                 Policies = policies,
+                EtcdKeys = etcdKeys.Count > 0 ? etcdKeys : null,
             }
         );
     }
@@ -126,6 +129,9 @@ internal static class BackupPlan
             && first.Start == second.Start
             && first.End == second.End;
     }
+
+    /// <summary>Returns whether a scope has both raw and transactional keys.</summary>
+    public static bool HasBothKinds(string scope) => !scope.Contains("keys of ", StringComparison.Ordinal);
 
     public static bool HasRange(BackupOptions options) => !options.Start.IsEmpty || !options.End.IsEmpty;
 

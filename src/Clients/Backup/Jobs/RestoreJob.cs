@@ -119,6 +119,12 @@ internal sealed class RestoreJob
 
         if (!_options.Force)
             await CheckTablesAsync(cancellation);
+        if (_manifest.ReplayedOn is { } full && _options.Kinds == KeyKinds.All)
+        {
+            var rawKeys = new UnloggedRawKeys(_cluster, _options, full, _manifest.ToInfo(_files.Name).Time);
+            await rawKeys.NarrowAsync(_sections, FindPlaceOf, cancellation);
+        }
+
         var job = new ImportJob(_cluster, _options);
         var parts = _sections
             .SelectMany(s => s.Parts.Where(p => p.File is not null).Select(p => (Range: s.RangeOf(p), File: p.File!)))
@@ -163,7 +169,12 @@ internal sealed class RestoreJob
             parts.Select(part => ImportChunkSource.Of(PlaceOf(part.Range), _files, part.File))
         )
         {
-            CompleteAsync = policies.RunAsync,
+            // The grants come last, because PD commits the import with them.
+            CompleteAsync = async (importId, token) =>
+            {
+                await RestoreEtcdKeysAsync(token);
+                await policies.RunAsync(importId, token);
+            },
         };
         await job.RunAsync(plan, workers, cancellation);
         await policies.ListSkippedAsync(cancellation);
@@ -175,14 +186,16 @@ internal sealed class RestoreJob
 
     public async Task<IReadOnlyList<SectionComparison>> CompareAsync(CancellationToken cancellation)
     {
+        // The raw keys that come with a log are of an earlier time.
+        var sections = _sections.FindAll(s => _manifest.ReplayedOn is null || s.Range.Kind != KeyKind.Raw);
         var meter = new TransferMeter(
             _options.Progress,
             "compare",
-            _sections.Sum(s => s.Sum().Bytes),
+            sections.Sum(s => s.Sum().Bytes),
             _options.BytesPerSecond ?? 0
         );
         var comparisons = new List<SectionComparison>();
-        foreach (var section in _sections)
+        foreach (var section in sections)
         {
             var inBackup = default(RowsChecksum);
             var inCluster = default(RowsChecksum);
@@ -283,6 +296,18 @@ internal sealed class RestoreJob
             for (var state = KeyspaceState.Disabled; state <= saved.State; state++)
                 await _cluster.Admin.Keyspaces.SetStateAsync(created.Id, state, cancellation);
         }
+    }
+
+    private async Task RestoreEtcdKeysAsync(CancellationToken cancellation)
+    {
+        if (
+            _content.EtcdKeys is not { } saved
+            || _options is not { Keyspace: null, IntoKeyspace: null, Kinds: KeyKinds.All }
+        )
+            return;
+        if (_manifest.ReplayedOn is { } full)
+            _options.OnNotice?.Invoke($"the log has no keys of etcd's API, so they are those of backup {full.Name}");
+        await new EtcdKeys(_cluster).RestoreAsync(saved, _options.OnNotice, cancellation);
     }
 
     private async Task RestoreSettingsAsync(CancellationToken cancellation)

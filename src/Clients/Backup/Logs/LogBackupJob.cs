@@ -300,7 +300,7 @@ internal sealed class LogBackupJob(
     /// </summary>
     private async Task KeepAsync(CancellationToken cancellation)
     {
-        var keeper = new LogBackupRetention(cluster, location, _log, _options, _keepFor);
+        var keeper = new LogBackupRetention(cluster, location, _log, _options with { Kinds = KeyKinds.All }, _keepFor);
         while (true)
         {
             var error = "";

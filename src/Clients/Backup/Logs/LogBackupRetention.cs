@@ -104,12 +104,15 @@ internal sealed class LogBackupRetention(
             .Where(HasAllFilesAsync)
             .ToListAsync(cancellation);
         report(bases.FirstOrDefault()?.Timestamp ?? 0);
-        if (bases is [.., var newest] && newest.Timestamp > oldest)
+        // Earlier releases left the raw keys out. Such a backup is neither enough, nor can it be resumed.
+        if (bases is [.., var newest] && newest.Timestamp > oldest && BackupPlan.HasBothKinds(newest.Scope))
             return;
         // Names must ascend, so they have PD's time.
         var now = TimestampLayout.Physical((long)await cluster.TimestampAsync(cancellation));
         var name = history
-            .Backups.LastOrDefault(b => b.State == BackupState.Unfinished && b.Timestamp >= current.From)
+            .Backups.LastOrDefault(b =>
+                b.State == BackupState.Unfinished && b.Timestamp >= current.From && BackupPlan.HasBothKinds(b.Scope)
+            )
             ?.Name
             ?? log.BackupPrefix + BackupApi.NameAt(DateTimeOffset.FromUnixTimeMilliseconds(now));
         bases.Add(await new BackupJob(cluster, location.FilesOf(name, options.Key), options).RunAsync(cancellation));

@@ -60,6 +60,15 @@ internal static class PointInTimeRestore
                 new TransferMeter(options.Progress, "replay", 0),
                 cancellation
             );
+            // The full backup may be of the whole cluster, although the log is of one keyspace.
+            var isOfCluster = BackupPlan.IsOfCluster(last.Summary.Scope);
+            sections.AddRange(
+                saved.Sections.Where(s =>
+                    s.Range.Kind == KeyKind.Raw
+                    && s.Sum().Keys > 0
+                    && (isOfCluster || last.Content.Keyspaces.Any(k => k.Name == s.Range.Keyspace))
+                )
+            );
             var summary = last.Summary with
             {
                 Timestamp = timestamp,
@@ -74,7 +83,13 @@ internal static class PointInTimeRestore
                 last with
                 {
                     Summary = summary,
-                    Content = last.Content with { Sections = sections, Policies = PoliciesAt(timestamp, all) },
+                    Content = last.Content with
+                    {
+                        Sections = sections,
+                        Policies = PoliciesAt(timestamp, all),
+                        EtcdKeys = isOfCluster ? saved.EtcdKeys : null,
+                    },
+                    ReplayedOn = backup,
                 }
             );
         }

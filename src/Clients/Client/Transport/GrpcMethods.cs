@@ -60,6 +60,7 @@ internal static class GrpcMethods
             KeyspacepbReflection.Descriptor,
             AdministrationReflection.Descriptor,
             BulkReflection.Descriptor,
+            Protocol.Etcdserverpb.RpcReflection.Descriptor,
         ];
         foreach (
             var method in files

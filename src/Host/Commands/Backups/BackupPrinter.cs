@@ -62,6 +62,8 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
             );
             foreach (var id in backup.OmittedImports)
                 output.Line($"without    the keys of import {id}, which was unfinished");
+            if (backup.EtcdKeys > 0)
+                output.Line($"etcd       {Plurals.Count(backup.EtcdKeys, "key")}");
             List("settings", backup.Settings.Select(s => $"{s.Key} = {s.Value}"));
             List("rules", backup.PlacementRules);
             if (backup.Access is { } access)
@@ -181,6 +183,7 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
             if (sections is not null)
             {
                 json.WriteArray("sections", sections.Where(IsWorthShowing), section => Write(json, section));
+                json.WriteNumber("etcdKeys", backup.EtcdKeys);
                 json.WriteArray("settings", backup.Settings.Keys, json.WriteStringValue);
                 json.WriteArray("placementRules", backup.PlacementRules, json.WriteStringValue);
             }
