@@ -16,7 +16,8 @@ internal sealed class RotaLoad(CallRecorder recorder, Random random, int shifts,
 
     public static string Key(int shift) => string.Create(CultureInfo.InvariantCulture, $"rota-{shift:D4}");
 
-    public async Task RunAsync(ITransactionClient client, TransactionIsolation isolation)
+    /// <param name="isolation">Null: the client's default, which must be serializable.</param>
+    public async Task RunAsync(ITransactionClient client, TransactionIsolation? isolation = null)
     {
         var options = new TransactionOptions { Isolation = isolation, Pessimistic = random.Next(3) == 0 };
         var began = HistoryWriter.Now;
@@ -50,7 +51,7 @@ internal sealed class RotaLoad(CallRecorder recorder, Random random, int shifts,
     public async Task TakeDeskAsync(ITransactionClient client)
     {
         var began = HistoryWriter.Now;
-        await using var transaction = await client.BeginAsync(new() { Isolation = TransactionIsolation.Serializable });
+        await using var transaction = await client.BeginAsync();
         var keys = Enumerable.Range(0, 3).Select(_ => $"rota/desk-{random.Next(Desks)}").Distinct().ToList();
         var values = await transaction.BatchGetAsync([.. keys.Select(key => (TikvBytes)key)]);
         var written = new string?[keys.Count];

@@ -55,7 +55,7 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
                     {
                         0 => AuditAsync(TimeSpan.Zero),
                         1 => AuditAsync(TimeSpan.FromMilliseconds(random.Next(1, 5_000))),
-                        < 6 => rota.RunAsync(client, TransactionIsolation.Serializable),
+                        < 6 => rota.RunAsync(client),
                         6 => rota.ClaimAsync(client),
                         < 10 => rota.TakeDeskAsync(client),
                         < 15 => TransferAsync(),
@@ -117,9 +117,10 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
                 .ToArray();
             var isPessimistic = random.Next(2) == 0;
             var isLocked = isPessimistic || random.Next(3) == 0;
+            var isolation = random.Next(2) == 0 ? TransactionIsolation.Snapshot : TransactionIsolation.Serializable;
             var began = HistoryWriter.Now;
             await using var transaction = await client.BeginAsync(
-                new TransactionOptions { Pessimistic = isPessimistic }
+                new TransactionOptions { Pessimistic = isPessimistic, Isolation = isolation }
             );
             var found = isLocked ? await transaction.LockAsync(accounts) : await transaction.BatchGetAsync(accounts);
 
