@@ -77,6 +77,9 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private sealed record ClusterRecordFailed;
 
     private readonly PdSettings _settings;
+    private readonly bool _runsBackups = TikvSettings
+        .Section(Context.System.Settings.Config)
+        .Switch("internal.pd.runs-backups");
     private readonly PdState _state;
     private readonly MetaClient _group = MetaClient.Get(Context.System);
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
@@ -397,6 +400,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
     private void SendBackupOrders()
     {
+        if (!_runsBackups)
+            return;
         foreach (var order in _state.TakeBackupOrders(Time).Concat(_state.TakeLocationChecks(Time)))
             (_backupRunner ??= Context.ActorOf(BackupRunner.Props(), "backups")).Tell(order);
     }

@@ -1,5 +1,8 @@
 using System.CommandLine;
-using TiKvActors.Backup;
+using System.CommandLine.Parsing;
+using TiKvActors.Actors.Meta;
+using TiKvActors.Client.Transport;
+using TiKvActors.Cluster.Membership;
 using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Node.Lifecycle;
@@ -44,38 +47,18 @@ internal static class TemporaryNode
                 ExitCode.Failed,
                 $"--data {directory}: its cluster has other nodes. Start them, and give PD's address with --endpoint"
             );
-        return await StartAsync(directory, apiMode: null, messages, cancellation);
+        // The directory may be a copy, whose tasks would write into the locations of the original.
+        var runsBackups =
+            parsed.CommandResult is
+            { Parent: CommandResult { Command.Name: "log" or "schedule" }, Command.Name: "start" or "stop" or "run" };
+        return await StartAsync(directory, apiMode: null, runsBackups, messages, cancellation);
     }
 
-    /// <summary>Creates an empty database in the API mode of the backup that is to be restored.</summary>
-    /// <param name="name">The backup or log; null if the restore chooses it.</param>
-    /// <returns>Null unless <c>--data</c> names a directory without a database.</returns>
-    public static async Task<TikvNode?> StartIfNewAsync(
-        ParseResult parsed,
-        BackupLocation location,
-        string? name,
-        CancellationToken cancellation
-    )
-    {
-        if (DataDirectoryOption.Read(parsed) is not { } directory || StoreEngines.Exist(directory))
-            return null;
-        var backups = (await location.ListAsync(cancellation)).Where(b => b.State == BackupState.Complete).ToList();
-        var backup = backups.Find(b => b.Name == name);
-        if (backup is null && name is not null)
-        {
-            var log = (await location.ListLogsAsync(cancellation)).FirstOrDefault(log => log.Name == name);
-            backups.RemoveAll(b => b.ClusterId != log?.ClusterId);
-        }
-
-        // If there is none, GetAsync throws the usual error before the directory is created.
-        backup ??= backups.LastOrDefault() ?? await location.GetAsync(name, cancellationToken: cancellation);
-        var apiMode = $"{backup.ApiVersion}".ToLowerInvariant();
-        return await StartAsync(directory, apiMode, parsed.InvocationConfiguration.Error, cancellation);
-    }
-
-    private static async Task<TikvNode> StartAsync(
+    /// <param name="apiMode">That of a new directory; null for an existing one.</param>
+    public static async Task<TikvNode> StartAsync(
         string directory,
         string? apiMode,
+        bool runsBackups,
         TextWriter messages,
         CancellationToken cancellation
     )
@@ -87,7 +70,8 @@ internal static class TemporaryNode
             DataDirectory = Path.GetFullPath(directory),
             ApiMode = apiMode,
             MayBePrivate = true,
-            Settings = Settings,
+            Port = StoredPortOf(directory) ?? NodeOptions.DefaultPort,
+            Settings = runsBackups ? Settings : $"{Settings}\ntikv.internal.pd.runs-backups = off",
         };
         var node = await TikvNode.StartAsync(options.ToConfig());
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
@@ -111,4 +95,10 @@ internal static class TemporaryNode
             throw;
         }
     }
+
+    /// <summary>The node keeps its name. Otherwise an application with a port would later dial the other one.</summary>
+    private static int? StoredPortOf(string directory) =>
+        MemberCache.Peek(directory) is { } members && MemberTableRules.Present(members.Table).ToList() is [var own]
+            ? Endpoint.Parse(own.Address).Port
+            : null;
 }

@@ -106,6 +106,7 @@ public sealed class PrivateNodeTests : IDisposable
         }
 
         await Programs.RunTkvAsync(3, "restore", backups, "misspelt", "--data", data);
+        await Programs.RunTkvAsync(3, "restore", backups, "--to", "1h", "--data", data);
         Assert.False(Directory.Exists(data));
         await TkvAsync(data, "restore", backups);
 
@@ -121,6 +122,53 @@ public sealed class PrivateNodeTests : IDisposable
 
         await TkvAsync(data, "ctl", "flashback", "--all", "--to", $"{before}");
         Assert.Equal("40\n", await TkvAsync(data, "txn", "get", "stock"));
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Stopped_directory_keeps_its_port_and_writes_its_log_only_for_a_command_about_that_log()
+    {
+        var data = _root.File("data");
+        var logs = _root.File("logs");
+        var offset = Ports.FreeOffset();
+        using (var host = await StartAsync(data, node =>
+            {
+                node.Port = Ports.Node + offset;
+                node.ClientPortOffset = offset;
+            }))
+        {
+            await Programs.RunTkvAsync(0, "backup", "log", "start", logs, $"--endpoint=127.0.0.1:{Ports.Pd + offset}");
+            await PutAsync(host, "stock", "40");
+            await host.StopAsync();
+        }
+
+        var files = Directory.GetFiles(logs, "*", SearchOption.AllDirectories);
+        Assert.Contains($"127.0.0.1:{Ports.Node + offset}", await TkvAsync(data, "ctl", "store", "list"));
+        await TkvAsync(data, "bench", "get", "--seconds", "12", "--clients", "1", "--keys", "1");
+        Assert.Equal(files, Directory.GetFiles(logs, "*", SearchOption.AllDirectories));
+
+        await TkvAsync(data, "backup", "log", "stop");
+        await TkvAsync(_root.File("restored"), "restore", logs, "--to", "latest");
+        Assert.Equal("40\n", await TkvAsync(_root.File("restored"), "txn", "get", "stock"));
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Command_follows_a_restart_of_the_application()
+    {
+        var data = _root.File("data");
+        using var first = await StartAsync(data);
+        await PutAsync(first, "stock", "40");
+        await using var shell = new TkvProcess($"txn shell --data \"{data}\"");
+        await shell.TypeAsync("get stock");
+        await shell.PrintsAsync("40");
+        await first.StopAsync();
+
+        using var second = await StartAsync(data);
+        await PutAsync(second, "stock", "39");
+        await shell.TypeAsync("get stock");
+        await shell.PrintsAsync("39");
+        await second.StopAsync();
     }
 
     [Fact]

@@ -81,7 +81,7 @@ internal sealed class BackupCommand
             _flags.KeyFile,
             _flags.KeyVariable,
         };
-        return WithAction(WithCommonOptions(command), async (parsed, location, display, cancellation) =>
+        return WithAction(WithCommonOptions(command), (parsed, location, display, cancellation) =>
         {
             var options = _flags.ReadRestoreOptions(parsed, display) with
             {
@@ -90,26 +90,37 @@ internal sealed class BackupCommand
                 Force = parsed.GetValue(force),
                 Route = _flags.ReadRoute(parsed),
             };
-            await using var node = await TemporaryNode.StartIfNewAsync(parsed, location, options.Name, cancellation);
-            await using var client = await _common.ConnectAsync(parsed, cancellation);
-            var watch = Stopwatch.StartNew();
-            options = await _flags.WithTimeAsync(options, parsed, client, cancellation);
-            if (
-                options is { ToTimestamp: null, ToTime: null, Name: null }
-                && options.Kinds != KeyKinds.Raw
-                && await location.ListLogsAsync(cancellation) is [_, ..]
-            )
-                throw new CommandException(
-                    ExitCode.BadUsage,
-                    $"{location} has a log: give --to TIME, --to latest, or the name of a full backup"
-                );
-            var (backup, sections) = await client.Backups.RestoreAsync(location, options, cancellation);
-            display.Notice(
-                "restored and verified "
-                    + $"{BackupPrinter.Amount(sections.Sum(s => s.Keys), sections.Sum(s => s.Bytes), watch.Elapsed)}"
-            );
-            Printer(parsed).Sections(backup, sections);
+            Task RunAsync() => RestoreAsync(parsed, location, options, display, cancellation);
+            return DirectoryRestore.RunAsync(_common, parsed, location, options.Name, RunAsync, cancellation);
         });
+    }
+
+    private async Task RestoreAsync(
+        ParseResult parsed,
+        BackupLocation location,
+        RestoreOptions options,
+        TransferProgressPrinter display,
+        CancellationToken cancellation
+    )
+    {
+        await using var client = await _common.ConnectAsync(parsed, cancellation);
+        var watch = Stopwatch.StartNew();
+        options = await _flags.WithTimeAsync(options, parsed, client, cancellation);
+        if (
+            options is { ToTimestamp: null, ToTime: null, Name: null }
+            && options.Kinds != KeyKinds.Raw
+            && await location.ListLogsAsync(cancellation) is [_, ..]
+        )
+            throw new CommandException(
+                ExitCode.BadUsage,
+                $"{location} has a log: give --to TIME, --to latest, or the name of a full backup"
+            );
+        var (backup, sections) = await client.Backups.RestoreAsync(location, options, cancellation);
+        display.Notice(
+            "restored and verified "
+                + $"{BackupPrinter.Amount(sections.Sum(s => s.Keys), sections.Sum(s => s.Bytes), watch.Elapsed)}"
+        );
+        Printer(parsed).Sections(backup, sections);
     }
 
     private Command Create()

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
 using TiKvActors.Backup;
@@ -15,7 +16,7 @@ internal sealed class LogBackupCommand(CommonOptions common)
     private const string DefaultName = "log";
 
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(250);
-    private static readonly TimeSpan _maxFinalLag = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _maxFinalWait = TimeSpan.FromSeconds(30);
 
     public Command Create() =>
         new(
@@ -141,7 +142,8 @@ internal sealed class LogBackupCommand(CommonOptions common)
     {
         var now = await client.Admin.GetTimestampAsync(cancellation);
         var info = await FindAsync(client.Admin.LogBackups, name, cancellation);
-        while (info.State == LogBackupState.Running && info.Checkpoint < now && info.Lag < _maxFinalLag)
+        var waited = Stopwatch.StartNew();
+        while (info.State == LogBackupState.Running && info.Checkpoint < now && waited.Elapsed < _maxFinalWait)
         {
             await Task.Delay(_pollInterval, cancellation);
             info = await FindAsync(client.Admin.LogBackups, name, cancellation);

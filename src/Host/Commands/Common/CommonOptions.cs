@@ -2,6 +2,7 @@ using System.CommandLine;
 using TiKvActors.Client;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Node.Grpc;
 
 namespace TiKvActors.Host.Commands.Common;
 
@@ -178,7 +179,8 @@ internal sealed class CommonOptions
 
     private TikvClientOptions Options(ParseResult parsed)
     {
-        var socket = parsed.GetValue(_data) is { } directory ? DataDirectoryOption.FindSocket(directory) : null;
+        var directory = parsed.GetValue(_data);
+        var socket = directory is null ? null : DataDirectoryOption.FindSocket(directory);
         return new()
         {
             Keyspace = parsed.GetValue(_keyspace),
@@ -186,7 +188,8 @@ internal sealed class CommonOptions
             CallTimeout = Timeout(parsed),
             ConnectTimeout = Timeout(parsed),
             Tls = socket is null ? _tls.Read(parsed) : null,
-            FindSocket = () => socket,
+            // The socket gets a new name when the application restarts.
+            FindSocket = directory is null ? null : () => PrivateSocket.Find(directory) ?? socket,
         };
     }
 }
