@@ -5,7 +5,7 @@ using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Cluster.Diagnosis;
 
-/// <summary>Checks that scheduled backups succeed, and that log backup tasks and imports make progress.</summary>
+/// <summary>Checks that scheduled backups succeed, that log backup tasks make progress, and that no keys are fenced.</summary>
 internal static class BackupChecks
 {
     private const int MaxIdleMinutes = 5;
@@ -18,6 +18,7 @@ internal static class BackupChecks
             .. report.BackupSchedules?.Locations.Select(CheckShared) ?? [],
             .. report.LogBackups?.LogBackups.Select(task => Check(task, FindUnrestorable(report, task))) ?? [],
             .. report.Imports?.Imports.Select(import => Check(import, report.Imports.NowMillis)) ?? [],
+            .. report.FlashbackVersions.Select(UnfinishedFlashback),
         ];
 
     private static Finding? Check(BackupScheduleStatus status)
@@ -155,19 +156,27 @@ internal static class BackupChecks
         };
     }
 
-    private static Finding? Check(Import import, long now)
+    private static Finding Check(Import import, long now)
     {
         var minutes = (now - import.ChangedAt) / TimeSpan.MillisecondsPerMinute;
+        var remedy = import.State is ImportState.Committed or ImportState.Aborted
+            ? "PD keeps trying to open them. The log of its node says why it cannot (TKA465)"
+            : "if its command has ended, run the same restore or bulk load again to resume it, "
+                + $"or abort it with tkv ctl import abort {import.Id}";
+        const string Effect = "and its keys are closed to clients";
         return minutes < MaxIdleMinutes
-            ? null
+            ? Note(CheckNames.Backups, $"import {import.Id} is unfinished, {Effect}", remedy)
             : Warning(
                 CheckNames.Backups,
-                $"import {import.Id} has made no progress for {Count((ulong)minutes, "minute")}, "
-                    + "and its keys are closed to clients",
-                import.State is ImportState.Committed or ImportState.Aborted
-                    ? "PD keeps trying to open them. The log of its node says why it cannot (TKA465)"
-                    : "run the same restore or bulk load again to resume it, "
-                        + $"or abort it with tkv ctl import abort {import.Id}"
+                $"import {import.Id} has made no progress for {Count((ulong)minutes, "minute")}, {Effect}",
+                remedy
             );
     }
+
+    private static Finding UnfinishedFlashback(ulong version) =>
+        Warning(
+            CheckNames.Backups,
+            "a flashback is unfinished, and its keys are closed to clients",
+            $"if its command has ended, repeat tkv ctl flashback for the same keys with --to {version}"
+        );
 }

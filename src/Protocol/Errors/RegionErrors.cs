@@ -169,7 +169,8 @@ internal static class RegionErrors
     public static Error FlashbackInProgress(ulong regionId, ulong startTs) =>
         new()
         {
-            Message = $"{Describe(regionId)} is in flashback progress, which began at {startTs}",
+            Message =
+                $"{Describe(regionId)} is in flashback progress; if that was interrupted, tkv ctl diagnose says how to finish it",
             FlashbackInProgress = new() { RegionId = regionId, FlashbackStartTs = startTs },
         };
 

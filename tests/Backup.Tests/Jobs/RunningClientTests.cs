@@ -40,5 +40,27 @@ public sealed class RunningClientTests(SharedPlayground cluster)
         }
     }
 
+    [Fact]
+    public async Task Diagnose_says_how_to_finish_an_interrupted_flashback()
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        var past = $"{await client.Admin.GetTimestampAsync()}";
+        await client.Transactions.RunAsync(transaction => transaction.PutAsync("k", "mistake"));
+        using var interruption = new CancellationTokenSource();
+        var flashback = client.Backups.FlashbackAsync(default, default, ulong.Parse(past), interruption.Token);
+        var error = await Eventually.NotNullAsync(
+            () => Record.ExceptionAsync(() => client.Transactions.GetAsync("k")),
+            "the keys are fenced"
+        );
+        await interruption.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => flashback);
+
+        Assert.Contains("tkv ctl diagnose", error.Message);
+        var diagnosis = await Programs.TryTkvAsync("ctl", "diagnose", "--endpoint", cluster.Endpoint);
+        Assert.Contains(past, diagnosis.Output);
+        await cluster.RunAsync(0, "ctl", "flashback", "--all", "--to", past, "--keyspace", name);
+        Assert.Null(await client.Transactions.GetAsync("k"));
+    }
+
     private sealed record User(long Id, string Name);
 }

@@ -198,7 +198,7 @@ public class ClusterDiagnosisTests
     public void Import_without_progress_for_five_minutes_is_a_warning()
     {
         _report.Imports = new ListImportsResponse { NowMillis = 299_000, Imports = { new Import { Id = 7 } } };
-        Assert.Empty(Diagnose());
+        Assert.Contains("closed to clients", Single(Severity.Note, "backups").Problem);
         _report.Imports.NowMillis = 300_000;
         Assert.Contains("tkv ctl import abort 7", Single(Severity.Warning, "backups").Remedy);
     }

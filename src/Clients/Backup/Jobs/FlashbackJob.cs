@@ -57,7 +57,8 @@ internal sealed class FlashbackJob(BulkClient cluster, TikvBytes start, TikvByte
             await ResolveEndedTransactionsAsync(range, startTs, cancellation);
         }
 
-        var id = $"flashback-{XxHash3.HashToUInt64([.. _ranges[0].Start.Span, .. _ranges[^1].End.Span]):x16}";
+        var hash = XxHash3.HashToUInt64([.. _ranges[0].Start.Span, .. _ranges[^1].End.Span]);
+        var id = $"{Protocol.Pdpb.GCBarrierInfo.FlashbackPrefix}{hash:x16}";
         var barrier = new BackupGcBarrier(cluster, id, version, _barrierTtl);
         if (!await barrier.TrySetAsync(cancellation))
             await CheckSafePointAsync(cancellation);

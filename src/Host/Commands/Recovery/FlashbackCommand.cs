@@ -44,11 +44,19 @@ internal static class FlashbackCommand
             var range = bounds.Read(parsed);
             var timestamp = await PastTimeParser.ParseAsync(to.Name, parsed.GetRequiredValue(to), client, cancellation);
             var time = (await client.GetClockAsync(cancellation)).TimeOf(timestamp);
-            output.Message(
-                $"going back to {TimestampCommand.Time(time)}; if interrupted, repeat it with --to {timestamp}"
-            );
+            output.Message($"going back to {TimestampCommand.Time(time)} (timestamp {timestamp})");
             var isForced = parsed.GetValue(force);
-            var undo = await client.Backups.FlashbackAsync(range.Start, range.End, timestamp, isForced, cancellation);
+            ulong undo;
+            try
+            {
+                undo = await client.Backups.FlashbackAsync(range.Start, range.End, timestamp, isForced, cancellation);
+            }
+            catch (OperationCanceledException)
+            {
+                output.Alert($"the keys may be closed to clients until you repeat the command with --to {timestamp}");
+                throw;
+            }
+
             output.Message($"done; --to {undo} undoes it, until garbage collection passes that time (tkv ctl gc)");
             if (!parsed.GetValue(all))
                 await NoKeyspaceHint.WarnIfLeftOutAsync(client, range, timestamp, output, cancellation);

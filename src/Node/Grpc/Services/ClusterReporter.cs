@@ -96,6 +96,9 @@ internal sealed class ClusterReporter(ActorBridge actors, TimeProvider clock)
             report.ClientGcBarrier = pd.Gc.GcState.GcBarriers.FirstOrDefault(b =>
                 b.BarrierId == SafePointTable.ClientGc
             );
+            report.FlashbackVersions.Add(
+                pd.Gc.GcState.GcBarriers.Where(barrier => barrier.IsOfFlashback).Select(barrier => barrier.BarrierTs)
+            );
             report.Limits = new()
             {
                 Policy = new()
