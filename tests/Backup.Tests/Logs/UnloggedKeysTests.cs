@@ -24,7 +24,7 @@ public sealed class UnloggedKeysTests(SharedPlayground cluster) : BackupTestBase
         await cluster.RunAsync(0, "backup", "compare", $"{Location}", "--to", "latest");
 
         Assert.Matches(
-            @"raw keys, so they are those of backup .* 0 d 0 h \d+ min \d+ s before",
+            @"raw keys, so they are those of backup .* 00:0\d:\d\d before",
             await RestoreAsync("new")
         );
         Assert.Equal(Rows, await RawKeysAsync("new"));

@@ -1,4 +1,3 @@
-using System.Globalization;
 using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Imports;
@@ -46,7 +45,7 @@ internal sealed class UnloggedRawKeys(BulkClient cluster, RestoreOptions options
 
         if (!sections.Exists(IsRaw))
             return;
-        var age = (time - full.Time).ToString(@"d\ \d\ h\ \h\ m\ \m\i\n\ s\ \s", CultureInfo.InvariantCulture);
+        var age = TimeSpan.FromSeconds((long)(time - full.Time).TotalSeconds);
         options.OnNotice?.Invoke(
             $"the log has no raw keys, so they are those of backup {full.Name}, which began at "
                 + $"{Timeline.TextOf(full.Time.ToUnixTimeMilliseconds())}, {age} before the restored time"

@@ -111,7 +111,7 @@ internal sealed partial class DistributedLockStore(
     [LoggerMessage(1, LogLevel.Warning, "Could not {Step} the lock \"{Name}\": {Reason}")]
     public partial void LogFailure(string step, string name, string reason);
 
-    [LoggerMessage(2, LogLevel.Warning, "The lock \"{Name}\" is lost, because its lease was not renewed in time")]
+    [LoggerMessage(2, LogLevel.Warning, "The lock \"{Name}\" is lost, because its lease could not be renewed")]
     public partial void LogLoss(string name);
 
     private async Task<LeaseGrant?> WaitForGrantAsync(

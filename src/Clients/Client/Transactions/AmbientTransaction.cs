@@ -5,7 +5,8 @@ internal static class AmbientTransaction
 {
     public const string Refusal =
         "the transaction is inside a TransactionScope, which could not undo it, so nothing was written: run it after "
-        + "the scope, or in a nested scope with TransactionScopeOption.Suppress if it may commit on its own";
+        + "the scope. If it may commit on its own, nest it in "
+        + "new TransactionScope(TransactionScopeOption.Suppress, TransactionScopeAsyncFlowOption.Enabled)";
 
     /// <summary>Read this before a call's first await: by default, a scope belongs to the caller's thread.</summary>
     public static bool Exists

@@ -19,7 +19,7 @@ internal sealed class ReadSetValidator(
 )
 {
     public const string RangeAdvice =
-        "run this transaction again, or read that range through WithoutValidation() if no write depends on it";
+        "run this transaction again. If no write depends on that range, use snapshot isolation, or in C# read it through WithoutValidation()";
 
     /// <summary>An estimate of the keys that the stores have to look at.</summary>
     public long Keys => snapshot.Reads.KeysRead;
