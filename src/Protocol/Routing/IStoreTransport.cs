@@ -69,6 +69,9 @@ internal sealed class RequestSendState
 internal class StoreUnreachableException(string address, string reason, bool isBusy = false)
     : Exception($"{address}: {reason}")
 {
+    /// <summary>The gRPC trailer with which a store reports <see cref="IsUnexecuted"/>.</summary>
+    public const string UnexecutedTrailer = "tikv-unexecuted";
+
     /// <summary>
     /// True if too many requests are already waiting for the store. This says nothing about the network.
     /// </summary>
@@ -76,6 +79,9 @@ internal class StoreUnreachableException(string address, string reason, bool isB
 
     /// <summary>True if one side does not accept the other's certificate. The store may well be running.</summary>
     public bool IsTlsFailure { get; init; }
+
+    /// <summary>True if the store has refused the call, and says that it has executed none of its requests.</summary>
+    public bool IsUnexecuted { get; init; }
 
     /// <summary>The message without the address.</summary>
     public string Reason { get; } = reason;

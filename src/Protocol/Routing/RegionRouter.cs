@@ -293,7 +293,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
         NoteFailure(region);
         // Before RecordLostResponse, which ends the call of a write: the next write must go to another peer.
         region.SwitchToNextVoter(peer, _stores.SiteOf);
-        if (delivery.MayHaveArrived())
+        if (delivery.MayHaveArrived() && reason is not StoreUnreachableException { IsUnexecuted: true })
             call.RecordLostResponse(text);
         await call.PauseAsync(BackoffKind.Unreachable).ConfigureAwait(false);
     }

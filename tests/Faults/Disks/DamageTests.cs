@@ -61,7 +61,7 @@ public sealed class DamageTests
             await SaidAsync(playground, "node 2 is stopped", "", 1);
             Assert.Equal(name, Encoding.UTF8.GetString((await client.GetAsync(Key(Rows)))!));
             // The store gets a new log entry, so that its log is not empty when the next damage is done.
-            await client.PutAsync(Key(Rows), Encoding.UTF8.GetBytes($"{name} is mended"));
+            await client.PutUntilAcknowledgedAsync(Key(Rows), Encoding.UTF8.GetBytes($"{name} is mended"));
             Assert.Equal(0, await playground.TerminateAsync());
         }
 

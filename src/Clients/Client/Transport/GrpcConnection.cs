@@ -98,6 +98,8 @@ internal sealed class GrpcConnection : IDisposable
         return new(_address, _closedBecause ?? tlsProblem ?? Describe(failure))
         {
             Status = failure is RpcException e && IsResponse(e) ? e.StatusCode : null,
+            IsUnexecuted =
+                (failure as RpcException)?.Trailers.Get(StoreUnreachableException.UnexecutedTrailer) is not null,
             WasConnected = _stream is not null,
             IsTlsFailure = tlsProblem is not null,
         };

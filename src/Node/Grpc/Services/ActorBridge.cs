@@ -117,10 +117,12 @@ internal sealed class ActorBridge(Func<ActorSystem> system)
             ? throw RpcErrors.Unavailable("this node has left the cluster, and cannot reach PD until it has rejoined")
             : AskAsync<T>(Local("pd"), request, time);
 
+    /// <summary>Each call to the store needs this before its first request.</summary>
     private IActorRef OfStore(IActorRef? actor)
     {
-        ThrowIfClosed();
-        return actor ?? throw RpcErrors.Unavailable("the store does not serve requests at the moment");
+        if (ClosedReason is { } reason)
+            throw RpcErrors.Unexecuted(reason);
+        return actor ?? throw RpcErrors.Unexecuted("the store does not serve requests at the moment");
     }
 
     private void ThrowIfClosed()

@@ -59,7 +59,7 @@ internal sealed class BatchCommandsStream
         catch (InvalidOperationException)
         {
             // This is how Akka refuses new actors once the system has started to stop. It can't be asked beforehand.
-            throw RpcErrors.Unavailable(Stopped);
+            throw RpcErrors.Unexecuted(Stopped);
         }
     }
 

@@ -1,4 +1,5 @@
 using Grpc.Core;
+using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Node.Grpc.Services;
 
@@ -6,6 +7,13 @@ namespace TiKvActors.Node.Grpc.Services;
 internal static class RpcErrors
 {
     public static RpcException Unavailable(string message) => Of(StatusCode.Unavailable, message);
+
+    /// <summary>Refuses a call before any of its requests has reached the store, so a client may repeat a write.</summary>
+    public static RpcException Unexecuted(string message) =>
+        new(
+            new Status(StatusCode.Unavailable, message),
+            new Metadata { { StoreUnreachableException.UnexecutedTrailer, "true" } }
+        );
 
     public static RpcException Of(StatusCode status, string message) => new(new Status(status, message));
 }
