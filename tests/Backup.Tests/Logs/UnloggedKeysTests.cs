@@ -23,10 +23,7 @@ public sealed class UnloggedKeysTests(SharedPlayground cluster) : BackupTestBase
         await cluster.RunAsync(0, "backup", "log", "stop", name);
         await cluster.RunAsync(0, "backup", "compare", $"{Location}", "--to", "latest");
 
-        Assert.Matches(
-            @"raw keys, so they are those of backup .* 00:0\d:\d\d before",
-            await RestoreAsync("new")
-        );
+        Assert.Matches(@"raw keys, so they are those of backup .* 00:0\d:\d\d before", await RestoreAsync("new"));
         Assert.Equal(Rows, await RawKeysAsync("new"));
         await using var restored = WithKeyRing($"{name}-new");
         Assert.Equal("ada", restored.GetDataProtector("cookies").Unprotect(cookie));
