@@ -20,7 +20,7 @@ internal sealed class EtcdKeys(BulkClient cluster)
 
     private const int MaxNamedKeys = 10;
 
-    /// <summary>As both bounds of a range, it means all keys.</summary>
+    /// <summary>A range with this key as both bounds has all keys.</summary>
     private static readonly ByteString _unbounded = ByteString.CopyFrom(0);
 
     /// <summary>Returns the keys that outlive their clients, at one revision. TiDB creates its own again.</summary>
@@ -78,7 +78,7 @@ internal sealed class EtcdKeys(BulkClient cluster)
         {
             var put = new PutRequest { Key = key, Value = value };
             var bytes = (2 * key.Length) + value.Length;
-            // With a comparison, such a key could exceed the limit that its original request just met.
+            // A comparison repeats the key, which could make the request of a large pair exceed the size limit.
             if (bytes > BatchBytes)
             {
                 await AskAsync<PutResponse>(put, cancellation);
