@@ -21,6 +21,12 @@ internal sealed partial class FakeCluster
     /// <summary>Makes one-phase and async commits fall back to two phases.</summary>
     public bool TwoPhasesOnly { get; set; }
 
+    /// <summary>Whether stores send responses of any size, as those of TiKV do.</summary>
+    public bool IgnoresResponseLimits { get; set; }
+
+    /// <summary>The size of the responses to batch gets and scans so far.</summary>
+    public long SentBytes { get; set; }
+
     public int LockCount
     {
         get
@@ -133,21 +139,31 @@ internal sealed partial class FakeCluster
         request switch
         {
             GetRequest r => Get(r),
-            BatchGetRequest r => new BatchGetResponse
-            {
-                Pairs = { r.Keys.Select(k => Read(k, r.Version, r.Context)).OfType<KvPair>() },
-            },
+            BatchGetRequest r => Limit(
+                r,
+                new BatchGetResponse { Pairs = { r.Keys.Select(k => Read(k, r.Version, r.Context)).OfType<KvPair>() } }
+            ),
             // Every second region is like those of TiKV, which don't count.
             ScanRequest { CountLimit: > 0 } r when region.Id % 2 == 1 => Read(region, scope => new KvCount(
                 r,
                 TimeSpan.MaxValue,
                 scope
             )),
-            ScanRequest r => Scan(region, r),
+            ScanRequest r => Limit(r, Scan(region, r)),
             ScanLockRequest r => Read(region, scope => new KvScanLock(r, TimeSpan.MaxValue, scope)),
             CheckReadsRequest r => Read(region, scope => new CheckReads(r, TimeSpan.MaxValue, scope)),
             _ => Decide(region, request),
         };
+
+    /// <summary>Refuses a response that is larger than its request allows, as a store's port does.</summary>
+    private IRegionResponse Limit(IRegionRequest request, IRegionResponse response)
+    {
+        var bytes = response.CalculateSize();
+        if (!IgnoresResponseLimits && request.Context.MaxResponseBytes is > 0 and var max && bytes > max)
+            return Failed(request, Protocol.Errors.RegionErrors.ResponseTooLarge($"it exceeds {max} bytes"));
+        SentBytes += bytes;
+        return response;
+    }
 
     private IRegionResponse Read(Region region, Func<RequestScope, ReadRequest> create)
     {

@@ -131,7 +131,7 @@ public sealed record TikvClientOptions : IBindableOptions
 
     /// <summary>
     /// The intended size of a scan's pages in bytes. The client derives the number of pairs in the next page from the
-    /// sizes that it has seen so far.
+    /// sizes that it has seen so far. A page of transactional keys exceeds it by about 8 MiB at most, except from TiKV.
     /// </summary>
     public int ScanPageBytes { get; set; } = 4 << 20;
 

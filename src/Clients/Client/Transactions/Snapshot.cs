@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using Google.Protobuf.Collections;
 using TiKvActors.Client.Regions;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Routing;
 
@@ -15,8 +16,7 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
     : ISnapshot,
         IClientReader
 {
-    /// <summary>The estimated size of a key in a request, in addition to its bytes.</summary>
-    private const int KeyOverheadBytes = 16;
+    private const uint MaxPairBytes = RequestLimits.MaxEntryBytes + RequestLimits.MaxEntryOverheadBytes;
 
     private readonly SnapshotOptions _options = options ?? new SnapshotOptions();
     private readonly BypassedLocks _passed = new();
@@ -79,6 +79,18 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
     public Task<IReadOnlyList<byte[]?>> BatchGetAsync(
         IReadOnlyList<TikvBytes> keys,
         CancellationToken cancellationToken = default
+    ) => BatchGetAsync(keys, maxBytes: null, cancellationToken);
+
+    Task<IReadOnlyList<byte[]?>> IKeyReader.BatchGetFirstAsync(
+        IReadOnlyList<TikvBytes> keys,
+        CancellationToken cancellationToken
+    ) => BatchGetAsync(keys, BatchGet.FirstBytes, cancellationToken);
+
+    /// <inheritdoc cref="BatchGet" path="/param"/>
+    internal Task<IReadOnlyList<byte[]?>> BatchGetAsync(
+        IReadOnlyList<TikvBytes> keys,
+        int? maxBytes,
+        CancellationToken cancellationToken
     ) =>
         context.Telemetry.ObserveAsync<IReadOnlyList<byte[]?>>(
             "txn.batch_get",
@@ -87,56 +99,7 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
                 var call = await context
                     .StartReadAsync(new CallDescription("batch get of", Count: keys.Count), cancellationToken)
                     .ConfigureAwait(false);
-                var items = keys.Select(
-                        (key, i) => new BatchKey(i, context.RequestKey(key), key.Length + KeyOverheadBytes)
-                    )
-                    .ToList();
-                var values = new byte[]?[keys.Count];
-                var cache = Cache;
-                if (cache is not null)
-                    items.RemoveAll(item => cache.TryGet(item.RequestKey, out values[item.Index]));
-                await EnsureTimestampAsync(call).ConfigureAwait(false);
-                var replicas = ChooseReplicas();
-                await context
-                    .Batches.RunAsync(
-                        call,
-                        items,
-                        async (part, region, batch) =>
-                        {
-                            var response = await context
-                                .Router.TryAsync<BatchGetResponse>(
-                                    part,
-                                    region,
-                                    () =>
-                                        new BatchGetRequest
-                                        {
-                                            Context = NewContext(),
-                                            Keys = { batch.Select(i => i.RequestKey) },
-                                            Version = Timestamp,
-                                        },
-                                    replicas,
-                                    isDivisible: batch.Count > 1
-                                )
-                                .ConfigureAwait(false);
-                            if (response is null)
-                                return batch;
-                            if (
-                                await TryResolveLocksAsync(
-                                        part,
-                                        [response.Error, .. response.Pairs.Select(p => p.Error)]
-                                    )
-                                    .ConfigureAwait(false)
-                            )
-                                return batch;
-                            BatchKey.TakeValues(batch, response.Pairs, values);
-                            return [];
-                        },
-                        hasLargeResponses: true
-                    )
-                    .ConfigureAwait(false);
-                if (cache is not null)
-                    items.ForEach(item => cache.Add(item.RequestKey, values[item.Index]));
-                return values;
+                return await new BatchGet(this, keys, maxBytes).RunAsync(call).ConfigureAwait(false);
             },
             keys?.Count ?? throw new ArgumentNullException(nameof(keys))
         );
@@ -234,6 +197,8 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
     )
     {
         var replicas = ChooseReplicas();
+        // The pairs may be far larger than the earlier ones. The store then refuses the page, but one pair always fits.
+        var maxBytes = (uint)context.Options.ScanPageBytes + MaxPairBytes;
         while (true)
         {
             var region = await cursor.LocateAsync(context.Router, call).ConfigureAwait(false);
@@ -247,7 +212,7 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
                             region,
                             new ScanRequest
                             {
-                                Context = NewContext(),
+                                Context = NewContext(maxBytes),
                                 Limit = limit,
                                 KeyOnly = options.KeysOnly,
                                 Version = Timestamp,
@@ -286,10 +251,12 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
             ? null
             : new(_options, context.Options.Site, context.NextRandom);
 
-    internal Context NewContext()
+    /// <param name="maxResponseBytes">0: the store's own limit. TiKV ignores it.</param>
+    internal Context NewContext(uint maxResponseBytes = 0)
     {
         context.SafePoints.Read(Timestamp);
         var requestContext = context.Router.NewContext();
+        requestContext.MaxResponseBytes = maxResponseBytes;
         _passed.AddTo(requestContext);
         return requestContext;
     }

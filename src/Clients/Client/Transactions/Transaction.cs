@@ -89,7 +89,12 @@ internal sealed class Transaction : ILayeredTransaction
     public Task<IReadOnlyList<byte[]?>> BatchGetAsync(
         IReadOnlyList<TikvBytes> keys,
         CancellationToken cancellationToken = default
-    ) => BatchGetAsync(keys, isValidated: true, cancellationToken);
+    ) => BatchGetAsync(keys, maxBytes: null, isValidated: true, cancellationToken);
+
+    Task<IReadOnlyList<byte[]?>> IKeyReader.BatchGetFirstAsync(
+        IReadOnlyList<TikvBytes> keys,
+        CancellationToken cancellationToken
+    ) => BatchGetAsync(keys, BatchGet.FirstBytes, isValidated: true, cancellationToken);
 
     public IAsyncEnumerable<Pair> ScanAsync(
         TikvBytes start,
@@ -117,8 +122,10 @@ internal sealed class Transaction : ILayeredTransaction
         return value;
     }
 
+    /// <inheritdoc cref="BatchGet" path="/param"/>
     internal async Task<IReadOnlyList<byte[]?>> BatchGetAsync(
         IReadOnlyList<TikvBytes> keys,
+        int? maxBytes,
         bool isValidated,
         CancellationToken cancellationToken
     )
@@ -127,12 +134,14 @@ internal sealed class Transaction : ILayeredTransaction
         using var running = _lifetime.StartCall();
         var values = new byte[]?[keys.Count];
         var others = new List<int>();
+        var count = 0;
         using (await _calls.EnterAsync(cancellationToken).ConfigureAwait(false))
         {
-            for (var i = 0; i < keys.Count; i++)
+            for (var ownBytes = 0L; count < keys.Count && ownBytes < (maxBytes ?? long.MaxValue); count++)
             {
-                if (!TryReadOwn(_context.RequestKey(keys[i]), isValidated, out values[i]))
-                    others.Add(i);
+                if (!TryReadOwn(_context.RequestKey(keys[count]), isValidated, out values[count]))
+                    others.Add(count);
+                ownBytes += values[count]?.Length ?? 0;
             }
 
             if (others.Count > 0)
@@ -142,13 +151,16 @@ internal sealed class Transaction : ILayeredTransaction
         if (others.Count > 0)
         {
             var read = await _snapshot
-                .Current.BatchGetAsync([.. others.Select(i => keys[i])], cancellationToken)
+                .Current.BatchGetAsync([.. others.Select(i => keys[i])], maxBytes, cancellationToken)
                 .ConfigureAwait(false);
-            for (var i = 0; i < others.Count; i++)
+            for (var i = 0; i < read.Count; i++)
                 values[others[i]] = read[i];
+            if (read.Count < others.Count)
+                count = others[read.Count];
         }
 
         _lifetime.ThrowIfEnded();
+        Array.Resize(ref values, count);
         return values;
     }
 

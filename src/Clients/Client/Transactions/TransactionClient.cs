@@ -23,6 +23,15 @@ internal sealed class TransactionClient(TxnContext context) : ITransactionClient
         return await now.BatchGetAsync(keys, cancellationToken).ConfigureAwait(false);
     }
 
+    async Task<IReadOnlyList<byte[]?>> IKeyReader.BatchGetFirstAsync(
+        IReadOnlyList<TikvBytes> keys,
+        CancellationToken cancellationToken
+    )
+    {
+        using var now = await SnapshotAsync(cancellationToken).ConfigureAwait(false);
+        return await now.BatchGetFirstAsync(keys, cancellationToken).ConfigureAwait(false);
+    }
+
     public async IAsyncEnumerable<Pair> ScanAsync(
         TikvBytes start,
         TikvBytes end,

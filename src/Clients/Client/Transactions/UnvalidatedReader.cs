@@ -17,7 +17,12 @@ internal sealed class UnvalidatedReader(Transaction transaction, TxnContext cont
     public Task<IReadOnlyList<byte[]?>> BatchGetAsync(
         IReadOnlyList<TikvBytes> keys,
         CancellationToken cancellationToken
-    ) => transaction.BatchGetAsync(keys, isValidated: false, cancellationToken);
+    ) => transaction.BatchGetAsync(keys, maxBytes: null, isValidated: false, cancellationToken);
+
+    Task<IReadOnlyList<byte[]?>> IKeyReader.BatchGetFirstAsync(
+        IReadOnlyList<TikvBytes> keys,
+        CancellationToken cancellationToken
+    ) => transaction.BatchGetAsync(keys, BatchGet.FirstBytes, isValidated: false, cancellationToken);
 
     public IAsyncEnumerable<Pair> ScanAsync(
         TikvBytes start,
