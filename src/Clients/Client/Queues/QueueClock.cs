@@ -1,5 +1,3 @@
-using TiKvActors.Client.Tables;
-using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Common;
 
@@ -22,7 +20,7 @@ internal static class QueueClock
     {
         if (options is { Delay: not null, At: not null })
             throw new InvalidRequestException("a job has either a Delay or an At, not both");
-        var context = TableCatalog.Unwrap<IClientReader>(transaction).Context;
+        var context = ReaderHandle.Open(transaction).Context;
         var call = await context.StartReadAsync("scheduling a job", cancellation).ConfigureAwait(false);
         var delay = options?.Delay ?? TimeSpan.Zero;
         if (options?.At is { } at)

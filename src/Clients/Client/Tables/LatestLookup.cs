@@ -11,7 +11,7 @@ internal static class LatestLookup
     /// <param name="key">The key of the value's entry.</param>
     /// <returns>If the result is not certain, the caller has to use a snapshot.</returns>
     public static async Task<(bool IsCertain, Row? Row)> TryAsync(
-        TransactionClient client,
+        IClientReader client,
         IndexSchema index,
         TikvBytes key,
         CancellationToken cancellation

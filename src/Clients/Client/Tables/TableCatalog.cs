@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Runtime.CompilerServices;
 using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Routing;
@@ -9,8 +8,6 @@ namespace TiKvActors.Client.Tables;
 /// <summary>Reads, caches and changes the definitions of tables for one client. Thread-safe.</summary>
 internal sealed class TableCatalog(TxnContext context)
 {
-    private static readonly ConditionalWeakTable<TxnContext, TableCatalog> _catalogs = [];
-
     private readonly ConcurrentDictionary<string, DefinitionLease> _leases = [];
 
     /// <summary>The tables whose definitions are being read in the background.</summary>
@@ -18,21 +15,8 @@ internal sealed class TableCatalog(TxnContext context)
 
     public TransactionClient Client { get; } = new(context);
 
-    /// <exception cref="InvalidRequestException">The reader is a fake or a wrapper.</exception>
     public static TableCatalog Of(ITransactionalReader reader) =>
-        _catalogs.GetValue(Unwrap<IClientReader>(reader).Context, static own => new(own));
-
-    /// <summary>Returns the client's own side of a reader. Only an application's own implementation has none.</summary>
-    public static TOwn Unwrap<TOwn>(ITransactionalReader reader)
-        where TOwn : class, IClientReader
-    {
-        ArgumentNullException.ThrowIfNull(reader);
-        return reader as TOwn
-            ?? throw new InvalidRequestException(
-                $"a table needs a transaction of a TikvClient, not a {reader.GetType().Name}. "
-                    + "In tests, use a TikvTestCluster"
-            );
-    }
+        ReaderHandle.Open(reader).Context.GetLayer(static own => new TableCatalog(own));
 
     public Compatibility Compare(TableSchema table, DefinitionLease lease) =>
         table.CompareWith(lease.Definition, context.Options.Serializer);

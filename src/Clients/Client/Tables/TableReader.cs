@@ -8,9 +8,9 @@ namespace TiKvActors.Client.Tables;
 /// The keys as one read of a table sees them. A query reads entries and then records, and both steps must see the same
 /// state: one snapshot, and only those writes of its transaction that were called before it.
 /// </summary>
-internal sealed class TableReader(ITransactionalReader source) : IKeyReader, IDisposable
+internal sealed class TableReader(IClientReader source) : IKeyReader, IDisposable
 {
-    private ITransactionalReader _source = source;
+    private IClientReader _source = source;
     private ISnapshot? _ownSnapshot;
     private TableTransaction? _transaction;
 
@@ -30,7 +30,7 @@ internal sealed class TableReader(ITransactionalReader source) : IKeyReader, IDi
         CancellationToken cancellation
     )
     {
-        var reader = new TableReader(source);
+        var reader = new TableReader(ReaderHandle.Open(source));
         try
         {
             await reader.PrepareAsync(table, index, cancellation).ConfigureAwait(false);
@@ -89,7 +89,7 @@ internal sealed class TableReader(ITransactionalReader source) : IKeyReader, IDi
         return index.LoadMatchingAsync(
             this,
             entries,
-            () => _transaction?.Transaction.FixSnapshotAsync(cancellation) ?? Task.FromResult((ISnapshot)_source),
+            () => _transaction?.Transaction.FixSnapshotAsync(cancellation) ?? Task.FromResult(_source.AsSnapshot!),
             cancellation
         );
     }
@@ -104,7 +104,7 @@ internal sealed class TableReader(ITransactionalReader source) : IKeyReader, IDi
     private async ValueTask PrepareAsync(TableSchema table, IndexSchema? index, CancellationToken cancellation)
     {
         var catalog = TableCatalog.Of(_source);
-        var transaction = TableCatalog.Unwrap<IClientReader>(_source).Transaction;
+        var transaction = _source.Transaction;
         using var running = transaction?.StartCall();
         if (transaction is not null)
         {
@@ -114,7 +114,7 @@ internal sealed class TableReader(ITransactionalReader source) : IKeyReader, IDi
 
         if (index is null)
         {
-            await catalog.CheckReaderAsync(table, _source as ISnapshot, cancellation).ConfigureAwait(false);
+            await catalog.CheckReaderAsync(table, _source.AsSnapshot, cancellation).ConfigureAwait(false);
         }
         else if (_transaction is not null)
         {
@@ -123,10 +123,10 @@ internal sealed class TableReader(ITransactionalReader source) : IKeyReader, IDi
         }
         else
         {
-            if (_source is TransactionClient client)
-                _ownSnapshot = await client.SnapshotAsync(cancellation).ConfigureAwait(false);
-            _source = _ownSnapshot ?? _source;
-            await catalog.CheckReadyAsync(index, (ISnapshot)_source, cancellation).ConfigureAwait(false);
+            if (_source.AsSnapshot is null)
+                _ownSnapshot = await catalog.Client.SnapshotAsync(cancellation).ConfigureAwait(false);
+            _source = ReaderHandle.Open(_ownSnapshot ?? (ITransactionalReader)_source);
+            await catalog.CheckReadyAsync(index, _source.AsSnapshot!, cancellation).ConfigureAwait(false);
         }
     }
 

@@ -26,7 +26,8 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
     public ulong LeaseEnd => _leases.Count == 0 ? ulong.MaxValue : _leases.Values.Min(lease => lease.End);
 
     public static TableTransaction Of(ITransaction transaction) =>
-        TableCatalog.Unwrap<ILayeredTransaction>(transaction).GetLayer(static own => new TableTransaction(own));
+        ReaderHandle.Open(transaction).Transaction?.GetLayer(static own => new TableTransaction(own))
+        ?? throw new InvalidRequestException($"the Handle of the {transaction.GetType().Name} is no transaction's");
 
     /// <summary>Waits for earlier calls. Disposing of the result lets the next one run.</summary>
     public ValueTask<IDisposable?> EnterAsync(CancellationToken cancellation) =>

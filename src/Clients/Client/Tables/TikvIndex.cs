@@ -1,6 +1,5 @@
 using System.Runtime.CompilerServices;
 using TiKvActors.Client.Tables;
-using TiKvActors.Client.Transactions;
 
 namespace TiKvActors.Client;
 
@@ -177,7 +176,7 @@ public sealed class TikvUniqueIndex<T, TValue> : TikvIndex<T>
     )
     {
         TikvBytes key = Schema.Section.KeyOf([.. Partition, .. Schema.Type.Encode(value)]);
-        if (reader is TransactionClient client)
+        if (ReaderHandle.Open(reader) is { Transaction: null, AsSnapshot: null } client)
         {
             var latest = await LatestLookup.TryAsync(client, Schema, key, cancellationToken).ConfigureAwait(false);
             if (latest.IsCertain)

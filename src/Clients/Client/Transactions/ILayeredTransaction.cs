@@ -1,12 +1,17 @@
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>A reader that belongs to a <see cref="TikvClient"/>, and not a fake or a wrapper.</summary>
-internal interface IClientReader
+internal interface IClientReader : ITransactionalReader
 {
+    ReaderHandle ITransactionalReader.Handle => new(this);
+
     TxnContext Context { get; }
 
     /// <summary>The transaction to which the reads belong; null if none.</summary>
     ILayeredTransaction? Transaction => null;
+
+    /// <summary>This reader, if it is a snapshot; otherwise null.</summary>
+    ISnapshot? AsSnapshot => null;
 }
 
 /// <summary>What a layer above transactions needs of one, beyond its public calls.</summary>

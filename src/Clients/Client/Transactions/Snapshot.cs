@@ -30,6 +30,8 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
 
     public TxnContext Context => context;
 
+    public ISnapshot AsSnapshot => this;
+
     public ulong Timestamp => Volatile.Read(ref _timestamp);
 
     public ITikvSerializer Serializer => context.Options.Serializer;

@@ -15,6 +15,7 @@ internal sealed class TxnContext
 {
     private readonly ClusterConnection _connection;
     private readonly CancellationTokenSource _closing = new();
+    private object? _layer;
 
     public TxnContext(ClusterConnection connection)
     {
@@ -82,6 +83,15 @@ internal sealed class TxnContext
             TransactionIsolation.Serializable => true,
             var other => throw new InvalidRequestException($"isolation level {other} is unknown"),
         };
+
+    /// <summary>Returns the state that the layer above transactions keeps for the client.</summary>
+    public T GetLayer<T>(Func<TxnContext, T> create)
+        where T : class
+    {
+        if (_layer is null)
+            Interlocked.CompareExchange(ref _layer, create(this), null);
+        return (T)_layer;
+    }
 
     public ScanPageSizer NewPageSize() => _connection.NewPageSize();
 

@@ -2,7 +2,6 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using Microsoft.Extensions.DependencyInjection;
 using TiKvActors.Client;
-using TiKvActors.Client.Transactions;
 using TiKvActors.Client.Watches;
 
 namespace TiKvActors.Persistence.Projections;
@@ -80,7 +79,7 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
             async transaction =>
             {
                 // This refuses a commit by the handler, which would apply an event without its offset.
-                using var running = (transaction as ILayeredTransaction)?.StartCall();
+                using var running = ReaderHandle.Open(transaction).Transaction?.StartCall();
                 var scope = services.CreateAsyncScope();
                 await using var disposal = scope.ConfigureAwait(false);
                 var handler = (IProjectionHandler)scope.ServiceProvider.GetRequiredService(handlerType);
