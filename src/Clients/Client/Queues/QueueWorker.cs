@@ -48,22 +48,13 @@ internal sealed class QueueWorker(WorkerContext worker) : IBackgroundLoop
             await _freeSlots.WaitAsync(CancellationToken.None).ConfigureAwait(false);
     }
 
-    private async Task RepeatAsync(string step, Func<Task> run, CancellationToken stopping)
-    {
-        while (!stopping.IsCancellationRequested)
-        {
-            try
-            {
-                await run().ConfigureAwait(false);
-            }
-            catch (Exception e)
-            {
-                if (!stopping.IsCancellationRequested)
-                    worker.Log.StepFailed(step, worker.Store.Name, e.Message);
-                await Task.Delay(_pauseAfterError, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            }
-        }
-    }
+    private Task RepeatAsync(string step, Func<Task> run, CancellationToken stopping) =>
+        BackgroundLoops.RepeatAsync(
+            run,
+            e => worker.Log.StepFailed(step, worker.Store.Name, e.Message),
+            _pauseAfterError,
+            stopping
+        );
 
     /// <summary>Starts one batch of jobs, or waits until there may be one. Only this method takes slots.</summary>
     private async Task DispatchAsync(ChangeSignal changes, CancellationToken stopping)

@@ -23,6 +23,29 @@ internal sealed class BackgroundLoops(IEnumerable<IBackgroundLoop> loops) : IHos
     public static IServiceCollection Add(IServiceCollection services, Func<IServiceProvider, IBackgroundLoop> create) =>
         services.AddSingleton(create).AddHostedService<BackgroundLoops>();
 
+    /// <summary>Runs a step again and again until the application stops. A failure is logged, and pauses it.</summary>
+    public static async Task RepeatAsync(
+        Func<Task> step,
+        Action<Exception> log,
+        TimeSpan pauseAfterError,
+        CancellationToken stopping
+    )
+    {
+        while (!stopping.IsCancellationRequested)
+        {
+            try
+            {
+                await step().ConfigureAwait(false);
+            }
+            catch (Exception e)
+            {
+                if (!stopping.IsCancellationRequested)
+                    log(e);
+                await Task.Delay(pauseAfterError, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+    }
+
     public Task StartingAsync(CancellationToken cancellationToken)
     {
         _isStarting = true;

@@ -37,22 +37,13 @@ internal sealed partial class ProjectionRunner(
     /// <summary>A handler that takes longer for one event has failed. Otherwise it could hang unnoticed.</summary>
     public TimeSpan EventTimeout { get; set; } = TimeSpan.FromMinutes(1);
 
-    public async Task RunAsync(CancellationToken stopping)
-    {
-        while (!stopping.IsCancellationRequested)
-        {
-            try
-            {
-                await election.RunAsync((_, term) => LeadAsync(term), stopping).ConfigureAwait(false);
-            }
-            catch (Exception e)
-            {
-                if (!stopping.IsCancellationRequested)
-                    LogRestart(store.Name, e.Message);
-                await Task.Delay(_firstPause, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            }
-        }
-    }
+    public Task RunAsync(CancellationToken stopping) =>
+        BackgroundLoops.RepeatAsync(
+            () => election.RunAsync((_, term) => LeadAsync(term), stopping),
+            e => LogRestart(store.Name, e.Message),
+            _firstPause,
+            stopping
+        );
 
     public async Task RebuildAsync(CancellationToken cancellation)
     {

@@ -28,23 +28,17 @@ internal sealed partial class ExpirySweeper<T, TKey>(
 
     private DateTime _nextRetry;
 
-    public async Task RunAsync(CancellationToken stopping)
-    {
-        while (!stopping.IsCancellationRequested)
-        {
-            try
+    public Task RunAsync(CancellationToken stopping) =>
+        BackgroundLoops.RepeatAsync(
+            async () =>
             {
                 await SweepAsync(stopping).ConfigureAwait(false);
-            }
-            catch (Exception e)
-            {
-                if (!stopping.IsCancellationRequested)
-                    LogFailure(table.Name, e.Message);
-            }
-
-            await Task.Delay(_interval, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-    }
+                await Task.Delay(_interval, stopping).ConfigureAwait(false);
+            },
+            e => LogFailure(table.Name, e.Message),
+            _interval,
+            stopping
+        );
 
     /// <summary>Deletes the records that have expired by now.</summary>
     /// <returns>The number of those that can't be deleted.</returns>
