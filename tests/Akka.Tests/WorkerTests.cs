@@ -244,7 +244,7 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
             await carts.BatchPutAsync(transaction, [new(0, IsPaid: true), new(1, false), new(299, IsPaid: true)]);
         });
 
-        var sweeper = new ExpirySweeper<Session, (int, int)>(Transactions, sessions, byExpiry, NullLogger.Instance);
+        var sweeper = new ExpirySweeper(Transactions, sessions.Schema, NullLogger.Instance);
         var unreadable = new TupleKey($"table:{sessions.Name}", 2, "record", 5);
         var original = await Transactions.GetAsync(unreadable);
         await Transactions.RunAsync(transaction => transaction.PutAsync(unreadable, "damaged"));

@@ -4,49 +4,71 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tests.Tables;
 
-/// <summary>Tests that large records are loaded in smaller batches.</summary>
+/// <summary>Tests that large records are loaded a few at a time, even after many small ones.</summary>
 public sealed class RecordBatchTests : TableTestBase
 {
+    private const int Small = 600;
+    private const int Large = 24;
+    private const int LargeBytes = 1 << 20;
+
+    private readonly TikvTable<Author, int> _owners = new("owner", owner => owner.Id);
     private readonly TikvTable<Upload, int> _uploads = new("upload", upload => upload.Id);
-    private readonly TikvIndex<Upload> _byExpiry;
+    private readonly TikvIndex<Upload> _byOwner;
+    private readonly List<int> _parsedSinceRequest = [0];
 
-    public RecordBatchTests() => _byExpiry = _uploads.Expiry(upload => upload.Expires);
-
-    [Theory]
-    [InlineData(10, 150, new[] { 32, 118 })]
-    [InlineData(500_000, 50, new[] { 32, 8, 8, 2 })]
-    public void Scan_of_an_index_adapts_to_the_size_of_its_records(int bytes, int records, int[] batches) =>
-        Time.Run(async () =>
-        {
-            await FillAsync(bytes, records);
-
-            var ids = await _byExpiry.ScanAsync(Client).Select(upload => upload.Id).ToListAsync();
-
-            Assert.Equal(Enumerable.Range(0, records), ids);
-            Assert.Equal(batches, Sent<BatchGetRequest>().Select(request => request.Keys.Count));
-        });
-
-    [Fact]
-    public void Sweep_deletes_fewer_large_records_at_once() =>
-        Time.Run(async () =>
-        {
-            await FillAsync(bytes: 500_000, records: 50);
-
-            await new ExpirySweeper<Upload, int>(Client, _uploads, _byExpiry, NullLogger.Instance).SweepAsync(default);
-
-            Assert.Equal(0, await _uploads.CountAsync(Client));
-            // Each record has one entry.
-            Assert.Equal([32, 8, 8, 2], Sent<PrewriteRequest>().Select(request => request.Mutations.Count / 2));
-        });
-
-    private async Task FillAsync(int bytes, int records)
+    public RecordBatchTests()
     {
-        foreach (var id in Enumerable.Range(0, records))
-            await PutAsync(_uploads, new Upload(id, new DateTime(1950, 1, 1), new string('x', bytes)));
-        Cluster.KvRequests.Clear();
+        _byOwner = _uploads.Reference("owner", _owners, upload => upload.Owner, OnDelete.Cascade);
+        _uploads.Expiry(upload => upload.Expires);
+        _uploads.Index("watched", upload => upload.Content.Length >= LargeBytes && ++_parsedSinceRequest[^1] > 0);
     }
 
-    private IEnumerable<T> Sent<T>() => Cluster.KvRequests.Select(sent => sent.Request).OfType<T>();
+    [Fact]
+    public void Scan_of_an_index_holds_few_large_records() =>
+        Time.Run(async () =>
+        {
+            await FillAsync(expires: null);
+            var ids = await _byOwner.ScanAsync(Client).Select(upload => upload.Id).ToListAsync();
+            Assert.Equal(Enumerable.Range(0, Small + Large), ids);
+            Assert.InRange(Cluster.KvRequests.Count(sent => sent.Request is BatchGetRequest), Large / 5, 4 * Large);
+        });
 
-    private sealed record Upload(int Id, DateTime Expires, string Content);
+    [Theory]
+    [InlineData("expiry")]
+    [InlineData("cascade")]
+    [InlineData("batch")]
+    [InlineData("clear")]
+    public void Deletion_holds_few_large_records(string way) =>
+        Time.Run(async () =>
+        {
+            await FillAsync(way == "expiry" ? new DateTime(1950, 1, 1) : null);
+            await (
+                way switch
+                {
+                    "expiry" => new ExpirySweeper(Client, _uploads.Schema, NullLogger.Instance).SweepAsync(default),
+                    "cascade" => Client.RunAsync(t => _owners.DeleteAsync(t, 1)),
+                    "batch" => Client.RunAsync(t => _uploads.BatchDeleteAsync(t, Enumerable.Range(0, Small + Large))),
+                    _ => _uploads.ClearAsync(Client),
+                }
+            );
+            Assert.InRange(_parsedSinceRequest.Max(), 1, 6);
+            Assert.Equal(0, await Client.CountAsync(KeyRange.Prefix(new TupleKey("table:upload", "record"))));
+        });
+
+    private async Task FillAsync(DateTime? expires)
+    {
+        await PutAsync(_owners, new Author(1));
+        await PutAsync(_uploads, [.. Enumerable.Range(0, Small).Select(id => new Upload(id, 1, expires, ""))]);
+        foreach (var id in Enumerable.Range(Small, Large))
+            await PutAsync(_uploads, new Upload(id, 1, expires, new string('x', LargeBytes)));
+        Cluster.KvRequests.Clear();
+        _parsedSinceRequest[0] = 0;
+        Cluster.OnKv = async (_, _, _, _) =>
+        {
+            _parsedSinceRequest.Add(0);
+            return null;
+        };
+    }
+
+    private sealed record Upload(int Id, int Owner, DateTime? Expires, string Content);
 }

@@ -38,7 +38,7 @@ internal sealed class QueueStore
     public string Name { get; }
 
     /// <summary>The keys that change when a job begins or ceases to wait.</summary>
-    public KeyRange WaitingKeys => _byState.KeysOf(All(JobState.Waiting));
+    public KeyRange WaitingKeys => _byState.Schema.KeysOf(All(JobState.Waiting), partition: []);
 
     /// <returns>Null if the table is not that of a queue.</returns>
     public static QueueStore? OfTable(string table) =>
@@ -117,7 +117,7 @@ internal sealed class QueueStore
         {
             var next = await ScanAsync(transaction, After(JobState.Waiting, now), 1, cancellation)
                 .ConfigureAwait(false);
-            return new ClaimResult([], UntilNext: next.FirstOrDefault()?.Time - now);
+            return new ClaimResult([], UntilNext: next is [var first] ? TimeOf(first) - now : null);
         }
 
         var count = Math.Min(request.Limit, due.Count);
@@ -134,7 +134,7 @@ internal sealed class QueueStore
         }
         catch (OperationCanceledException) when (patience.IsCancellationRequested)
         {
-            return new ClaimResult([], Blocked: chosen[^1].Time);
+            return new ClaimResult([], Blocked: TimeOf(chosen[^1]));
         }
     }
 
@@ -187,7 +187,7 @@ internal sealed class QueueStore
         var oldest = await ScanAsync(snapshot, Until(JobState.Waiting, now), 1, cancellation).ConfigureAwait(false);
         return new QueueStatus(
             Backlog: await CountAsync(Until(JobState.Waiting, now)).ConfigureAwait(false),
-            OldestDue: now - oldest.FirstOrDefault()?.Time,
+            OldestDue: oldest is [var first] ? now - TimeOf(first) : null,
             Scheduled: await CountAsync(After(JobState.Waiting, now)).ConfigureAwait(false),
             Running: await CountAsync(All(JobState.Running)).ConfigureAwait(false),
             DeadLetters: await CountAsync(All(JobState.Dead)).ConfigureAwait(false)
@@ -206,6 +206,8 @@ internal sealed class QueueStore
             .ScanAsync(reader, All(JobState.Dead), options, cancellation)
             .Select(job => new DeadLetter(job.Id, job.Attempts, job.Error ?? "", job.Value));
 
+    private static DateTimeOffset TimeOf(StoredEntry entry) => entry.Value.Get<DateTimeOffset>(1);
+
     private static TupleRange All(JobState state) => new((int)state);
 
     private static TupleRange Until(JobState state, DateTimeOffset now, DateTimeOffset? after = null) =>
@@ -220,21 +222,17 @@ internal sealed class QueueStore
     }
 
     /// <summary>Reads only the index, so that its caller can pass over jobs of any size.</summary>
-    private ValueTask<List<Entry>> ScanAsync(
-        IKeyReader reader,
+    private Task<List<StoredEntry>> ScanAsync(
+        ITransactionalReader reader,
         TupleRange range,
         int limit,
         CancellationToken cancellation
-    ) =>
-        reader
-            .ScanAsync(_byState.KeysOf(range), new ScanOptions { Limit = limit, KeysOnly = true }, cancellation)
-            .Select(pair => new Entry(pair.Key))
-            .ToListAsync(cancellation);
+    ) => _byState.Query.ScanEntriesAsync(reader, range, limit, cancellation);
 
     /// <summary>Reads as many of the first jobs as one transaction should write, and at least one.</summary>
     private async Task<List<JobRecord>> LoadBatchAsync(
         ITransaction transaction,
-        IEnumerable<Entry> entries,
+        IEnumerable<StoredEntry> entries,
         CancellationToken cancellation
     )
     {
@@ -242,8 +240,8 @@ internal sealed class QueueStore
         var bytes = 0;
         foreach (var entry in entries.TakeWhile(_ => bytes < MaxBatchBytes))
         {
-            ids.Add(entry.Id);
-            bytes += entry.Bytes;
+            ids.Add(entry.Owner.Get<string>(0));
+            bytes += entry.Value.Get<int>(2);
         }
 
         if (ids.Count == 0)
@@ -269,17 +267,5 @@ internal sealed class QueueStore
                 : _jobs.DeleteAsync(transaction, job.Id, cancellation);
             await write.ConfigureAwait(false);
         }
-    }
-
-    /// <summary>An entry of the index. It is decoded on demand, because a claim may skip hundreds.</summary>
-    private sealed class Entry(byte[] key)
-    {
-        public DateTimeOffset Time => Parts.Get<DateTimeOffset>(^3);
-
-        public int Bytes => Parts.Get<int>(^2);
-
-        public string Id => Parts.Get<TupleKey>(^1).Get<string>(0);
-
-        private TupleKey Parts => TupleKey.FromBytes(key);
     }
 }

@@ -22,10 +22,11 @@ internal sealed class Cascade(
     /// <summary>These come last, because a cascade may delete their children.</summary>
     private readonly Queue<(IndexSchema Reference, TupleKey Parent)> _refusing = [];
 
+    /// <param name="rows">The records, if the caller has read them.</param>
     /// <exception cref="ReferenceViolationException">A child would lose its parent.</exception>
-    public async Task DeleteAsync(TableSchema table, List<TupleKey> keys)
+    public async Task DeleteAsync(TableSchema table, List<TupleKey> keys, List<Row>? rows = null)
     {
-        await RemoveAsync(table, keys, rows: null).ConfigureAwait(false);
+        await RemoveAsync(table, keys, rows).ConfigureAwait(false);
         while (_cascading.Count + _refusing.Count > 0)
             await VisitChildrenAsync(_cascading.Count > 0 ? _cascading : _refusing).ConfigureAwait(false);
     }
@@ -86,18 +87,25 @@ internal sealed class Cascade(
         plan.RequireUnchanged(range);
         plan.Tables.NoteDeletedParent(reference.Parent!, parent);
         var scan = _transaction.ScanAsync(range, options: null, cancellation);
-        await foreach (var entries in scan.Chunk(EntriesPerRequest).ConfigureAwait(false))
-            yield return await LoadAsync(reference, entries).ConfigureAwait(false);
+        await foreach (var chunk in scan.Chunk(EntriesPerRequest).ConfigureAwait(false))
+        {
+            for (var entries = chunk; entries.Length > 0; )
+            {
+                var rows = await LoadFirstAsync(reference, entries).ConfigureAwait(false);
+                yield return [.. rows.OfType<Row>()];
+                entries = entries[rows.Count..];
+            }
+        }
     }
 
-    private async Task<List<Row>> LoadAsync(IndexSchema reference, Pair[] entries)
+    private async Task<List<Row?>> LoadFirstAsync(IndexSchema reference, Pair[] entries)
     {
         var catalog = plan.Tables.Catalog;
         var table = reference.Table;
         var lease = catalog.FindRecent(table.Name)
             ?? await catalog.ReadLatestAsync(table.Name, cancellation).ConfigureAwait(false);
         if (lease is null or { Definition.IsDropping: true })
-            return [];
+            return [.. new Row?[entries.Length]];
         await catalog.CheckReaderAsync(table, snapshot: null, cancellation).ConfigureAwait(false);
         if (lease.Definition.Indexes.GetValueOrDefault(reference.Name) is { IsComplete: true })
             return await reference
@@ -108,9 +116,6 @@ internal sealed class Cascade(
                     cancellation
                 )
                 .ConfigureAwait(false);
-        return
-        [
-            .. (await reference.LoadAsync(_transaction, entries, cancellation).ConfigureAwait(false)).OfType<Row>(),
-        ];
+        return await reference.LoadFirstAsync(_transaction, entries, cancellation).ConfigureAwait(false);
     }
 }

@@ -74,6 +74,11 @@ internal sealed class IndexSchema(
 
     public override string ToString() => $"{(Parent is null ? "index" : "reference")} {FullName}";
 
+    /// <summary>Returns the stored keys of the entries in a range.</summary>
+    /// <param name="partition">Encoded; empty if the index has none.</param>
+    public KeyRange KeysOf(TupleRange? range, List<object?> partition) =>
+        (range ?? TupleRange.All).KeysIn(Section, Type, partition);
+
     /// <exception cref="InvalidOperationException">The application's function has failed.</exception>
     public List<IndexEntry> EntriesOf(Row? row)
     {
@@ -127,43 +132,48 @@ internal sealed class IndexSchema(
         return EntriesOf(row).Exists(own => own.Key == entry.Key) ? row : null;
     }
 
-    /// <returns>The row of each entry; null if the record is absent, or doesn't have that entry.</returns>
-    public async Task<List<Row?>> LoadAsync(
+    /// <summary>Loads the records of as many of the first entries as a batch should hold, and at least one.</summary>
+    /// <returns>The row of each of these; null if the record is absent, or doesn't have that entry.</returns>
+    public async Task<List<Row?>> LoadFirstAsync(
         IKeyReader reader,
         IReadOnlyList<Pair> entries,
         CancellationToken cancellation
     )
     {
         var owners = entries.Select(OwnerOf).ToList();
-        var rows = await table
-            .LoadAsync(reader, [.. owners.OfType<TupleKey>().Distinct()], cancellation)
-            .ConfigureAwait(false);
+        var keys = owners.OfType<TupleKey>().Distinct().ToList();
+        var rows = await table.LoadFirstAsync(reader, keys, cancellation).ConfigureAwait(false);
+        if (rows.Count < keys.Count)
+            owners = owners[..owners.IndexOf(keys[rows.Count])];
         var matches = new Dictionary<(TupleKey? Owner, TikvBytes Entry), Row>();
         foreach (var row in rows.OfType<Row>())
             EntriesOf(row).ForEach(entry => matches[(row.Key, entry.Key)] = row);
         return [.. owners.Zip(entries, (owner, entry) => matches.GetValueOrDefault((owner, entry.Key)))];
     }
 
-    /// <summary>Returns the records of the entries of a complete index.</summary>
+    /// <summary>Like <see cref="LoadFirstAsync"/>, for the entries of a complete index.</summary>
     /// <param name="snapshot">
     /// Returns the state from which a transaction has read the entries. It sees its own writes and locked records too,
     /// so it may have moved on from an entry that was right.
     /// </param>
+    /// <returns>The row of each of the first entries; null if the transaction has moved on from it.</returns>
     /// <exception cref="UnreadableValueException">An entry doesn't match its record.</exception>
-    public async Task<List<Row>> LoadMatchingAsync(
+    public async Task<List<Row?>> LoadMatchingAsync(
         IKeyReader reader,
         IReadOnlyList<Pair> entries,
         Func<Task<ISnapshot>> snapshot,
         CancellationToken cancellation
     )
     {
-        var rows = await LoadAsync(reader, entries, cancellation).ConfigureAwait(false);
-        foreach (var entry in entries.Where((_, i) => rows[i] is null))
+        var rows = await LoadFirstAsync(reader, entries, cancellation).ConfigureAwait(false);
+        foreach (var entry in entries.Take(rows.Count).Where((_, i) => rows[i] is null))
         {
             var stored = await snapshot().ConfigureAwait(false);
             if (await stored.GetAsync(entry.Key, cancellation).ConfigureAwait(false) is not { } value)
                 continue;
-            if (await LoadAsync(stored, [new Pair(entry.Key, value)], cancellation).ConfigureAwait(false) is [null])
+            if (
+                await LoadFirstAsync(stored, [new Pair(entry.Key, value)], cancellation).ConfigureAwait(false) is [null]
+            )
                 throw new UnreadableValueException(
                     $"{this} has an entry that doesn't match record {OwnerOf(entry)}, because its function has changed "
                         + "or keys were written directly: call the index's VerifyAsync with repair, or the table's "
@@ -172,7 +182,7 @@ internal sealed class IndexSchema(
                 );
         }
 
-        return [.. rows.OfType<Row>()];
+        return rows;
     }
 
     private List<List<object?>> ValuesOf(Row row)

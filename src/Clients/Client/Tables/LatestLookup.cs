@@ -8,12 +8,12 @@ namespace TiKvActors.Client.Tables;
 /// </summary>
 internal static class LatestLookup
 {
-    /// <param name="key">The key of the value's entry.</param>
+    /// <param name="value">Encoded, after the partition if the index has one.</param>
     /// <returns>If the result is not certain, the caller has to use a snapshot.</returns>
     public static async Task<(bool IsCertain, Row? Row)> TryAsync(
         IClientReader client,
         IndexSchema index,
-        TikvBytes key,
+        List<object?> value,
         CancellationToken cancellation
     )
     {
@@ -21,10 +21,11 @@ internal static class LatestLookup
         // TiKV needs a timestamp for each get.
         if (client.Context.IsTikv || catalog.FindForLatestReads(index) is not { } lease)
             return (false, null);
-        if (await client.GetAsync(key, cancellation).ConfigureAwait(false) is not { } value)
+        TikvBytes key = index.Section.KeyOf(value);
+        if (await client.GetAsync(key, cancellation).ConfigureAwait(false) is not { } stored)
             return (lease.HoldsNow(client.Context.Time), null);
 
-        var entry = new Pair(key.ToArray(), value);
+        var entry = new Pair(key.ToArray(), stored);
         var row = index.ReadCopy(entry, client.Serializer);
         if (row is null && index.OwnerOf(entry) is { } owner)
         {

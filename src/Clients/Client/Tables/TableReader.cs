@@ -8,7 +8,7 @@ namespace TiKvActors.Client.Tables;
 /// The keys as one read of a table sees them. A query reads entries and then records, and both steps must see the same
 /// state: one snapshot, and only those writes of its transaction that were called before it.
 /// </summary>
-internal sealed class TableReader(IClientReader source) : IKeyReader, IDisposable
+internal sealed class TableReader(IClientReader source, TableSchema table) : IKeyReader, IDisposable
 {
     private IClientReader _source = source;
     private ISnapshot? _ownSnapshot;
@@ -22,6 +22,9 @@ internal sealed class TableReader(IClientReader source) : IKeyReader, IDisposabl
 
     public ITikvSerializer Serializer => _source.Serializer;
 
+    /// <summary>The index that is queried; null for a read of records.</summary>
+    public IndexSchema? Index { get; private set; }
+
     /// <param name="index">The index that must be ready; null for a read of records.</param>
     public static async ValueTask<TableReader> OpenAsync(
         ITransactionalReader source,
@@ -30,10 +33,10 @@ internal sealed class TableReader(IClientReader source) : IKeyReader, IDisposabl
         CancellationToken cancellation
     )
     {
-        var reader = new TableReader(ReaderHandle.Open(source));
+        var reader = new TableReader(ReaderHandle.Open(source), table);
         try
         {
-            await reader.PrepareAsync(table, index, cancellation).ConfigureAwait(false);
+            await reader.PrepareAsync(index, cancellation).ConfigureAwait(false);
             return reader;
         }
         catch
@@ -49,16 +52,15 @@ internal sealed class TableReader(IClientReader source) : IKeyReader, IDisposabl
     public Task<long> CountAsync(KeyRange range, int? limit, CancellationToken cancellationToken) =>
         LeaveQueue(_source.CountAsync(range, limit, cancellationToken));
 
-    public async Task<IReadOnlyList<byte[]?>> BatchGetAsync(
+    public Task<IReadOnlyList<byte[]?>> BatchGetAsync(
         IReadOnlyList<TikvBytes> keys,
         CancellationToken cancellationToken
-    )
-    {
-        var values = await LeaveQueue(_source.BatchGetAsync(keys, cancellationToken)).ConfigureAwait(false);
-        return _originals is null
-            ? values
-            : [.. keys.Zip(values, (key, now) => _originals.GetValueOrDefault(key) ?? now)];
-    }
+    ) => WithOriginalsAsync(keys, _source.BatchGetAsync(keys, cancellationToken));
+
+    Task<IReadOnlyList<byte[]?>> IKeyReader.BatchGetFirstAsync(
+        IReadOnlyList<TikvBytes> keys,
+        CancellationToken cancellationToken
+    ) => WithOriginalsAsync(keys, _source.BatchGetFirstAsync(keys, cancellationToken));
 
     public async IAsyncEnumerable<Pair> ScanAsync(
         TikvBytes start,
@@ -75,23 +77,24 @@ internal sealed class TableReader(IClientReader source) : IKeyReader, IDisposabl
             yield return pairs.Current;
     }
 
-    /// <inheritdoc cref="IndexSchema.LoadMatchingAsync"/>
-    public Task<List<Row>> LoadAsync(IndexSchema index, IReadOnlyList<Pair> entries, CancellationToken cancellation)
+    /// <summary>Returns the rows of as many of the first records or entries as a batch should hold.</summary>
+    /// <inheritdoc cref="IndexSchema.LoadMatchingAsync" path="/returns|/exception"/>
+    public async ValueTask<List<Row?>> LoadFirstAsync(List<Pair> pairs, CancellationToken cancellation)
     {
+        if (Index is not { } index)
+            return [.. table.ReadAll(pairs, Serializer)];
         // A record that the transaction has locked may be newer than the copies in its snapshot.
         if (index.IsCovering && _transaction is not { Transaction.IsPessimistic: true })
         {
-            var copies = entries.Select(entry => index.ReadCopy(entry, Serializer)).OfType<Row>().ToList();
-            if (copies.Count == entries.Count)
-                return Task.FromResult(copies);
+            var copies = pairs.ConvertAll(entry => index.ReadCopy(entry, Serializer));
+            if (!copies.Contains(null))
+                return copies;
         }
 
-        return index.LoadMatchingAsync(
-            this,
-            entries,
-            () => _transaction?.Transaction.FixSnapshotAsync(cancellation) ?? Task.FromResult(_source.AsSnapshot!),
-            cancellation
-        );
+        return await index.LoadMatchingAsync(this, pairs, FixSnapshotAsync, cancellation).ConfigureAwait(false);
+
+        Task<ISnapshot> FixSnapshotAsync() =>
+            _transaction?.Transaction.FixSnapshotAsync(cancellation) ?? Task.FromResult(_source.AsSnapshot!);
     }
 
     public void Dispose()
@@ -101,8 +104,9 @@ internal sealed class TableReader(IClientReader source) : IKeyReader, IDisposabl
         _transaction?.Replacing -= KeepOriginal;
     }
 
-    private async ValueTask PrepareAsync(TableSchema table, IndexSchema? index, CancellationToken cancellation)
+    private async ValueTask PrepareAsync(IndexSchema? index, CancellationToken cancellation)
     {
+        Index = index;
         var catalog = TableCatalog.Of(_source);
         var transaction = _source.Transaction;
         using var running = transaction?.StartCall();
@@ -128,6 +132,17 @@ internal sealed class TableReader(IClientReader source) : IKeyReader, IDisposabl
             _source = ReaderHandle.Open(_ownSnapshot ?? (ITransactionalReader)_source);
             await catalog.CheckReadyAsync(index, _source.AsSnapshot!, cancellation).ConfigureAwait(false);
         }
+    }
+
+    private async Task<IReadOnlyList<byte[]?>> WithOriginalsAsync(
+        IReadOnlyList<TikvBytes> keys,
+        Task<IReadOnlyList<byte[]?>> reading
+    )
+    {
+        var values = await LeaveQueue(reading).ConfigureAwait(false);
+        return _originals is null
+            ? values
+            : [.. keys.Zip(values, (key, now) => _originals.GetValueOrDefault(key) ?? now)];
     }
 
     private void KeepOriginal(TikvBytes key, byte[] value)

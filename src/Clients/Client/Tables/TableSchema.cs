@@ -101,6 +101,18 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
     /// <summary>Returns the stored key of a record.</summary>
     public TikvBytes StoredKeyOf(TupleKey key) => Keys.Records.KeyOf(key);
 
+    /// <summary>Returns whether a range asks for the records of all partitions.</summary>
+    public bool SpansPartitions(TupleRange? range) =>
+        Keys.IsPartitioned && range is not ({ HasLeading: true } or { HasBounds: true });
+
+    /// <summary>Returns the stored keys of the records in a range.</summary>
+    public KeyRange KeysOf(TupleRange? range)
+    {
+        if (Keys.IsPartitioned && range is not { HasLeading: true })
+            throw new InvalidRequestException($"table {Name} is partitioned: begin the range with the partition");
+        return (range ?? TupleRange.All).KeysIn(Keys.Records, KeyType, partition: []);
+    }
+
     /// <summary>Returns the row to write for a record. It has the record as a read will return it.</summary>
     /// <exception cref="InvalidOperationException">A function depends on something that is not stored.</exception>
     public Row ToRow(object record, ITikvSerializer serializer)
@@ -166,7 +178,15 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
     public async Task<List<Row?>> LoadAsync(IKeyReader reader, List<TupleKey> keys, CancellationToken cancellation)
     {
         var values = await reader.BatchGetAsync(keys.ConvertAll(StoredKeyOf), cancellation).ConfigureAwait(false);
-        return [.. keys.Zip(values, (key, value) => value is null ? null : Read(key, value, reader.Serializer))];
+        return ReadAll(keys, values, reader.Serializer);
+    }
+
+    /// <summary>Loads as many of the first records as a batch should hold, and at least one.</summary>
+    /// <inheritdoc cref="LoadAsync" path="/returns"/>
+    public async Task<List<Row?>> LoadFirstAsync(IKeyReader reader, List<TupleKey> keys, CancellationToken cancellation)
+    {
+        var values = await reader.BatchGetFirstAsync(keys.ConvertAll(StoredKeyOf), cancellation).ConfigureAwait(false);
+        return ReadAll(keys, values, reader.Serializer);
     }
 
     public byte[] Serialize(object record, ITikvSerializer serializer) => Serialize(record, serializer, out _);
@@ -179,6 +199,9 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
     protected abstract object Deserialize(byte[] value, ITikvSerializer serializer);
 
     protected abstract RecordShape ReadShape(JsonTikvSerializer serializer);
+
+    private List<Row?> ReadAll(List<TupleKey> keys, IReadOnlyList<byte[]?> values, ITikvSerializer serializer) =>
+        [.. keys.Zip(values, (key, value) => value is null ? null : Read(key, value, serializer))];
 }
 
 /// <inheritdoc/>

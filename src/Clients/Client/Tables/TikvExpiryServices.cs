@@ -27,12 +27,11 @@ public static class TikvExpiryServices
         where TKey : notnull
     {
         ArgumentNullException.ThrowIfNull(table);
-        var byExpiry = table.ExpiryIndex
-            ?? throw new ArgumentException($"table {table.Name} has no expiry: call its Expiry first", nameof(table));
-        return BackgroundLoops.Add(services, provider => new ExpirySweeper<T, TKey>(
+        if (!table.Schema.Indexes.Exists(index => index.IsExpiry))
+            throw new ArgumentException($"table {table.Name} has no expiry: call its Expiry first", nameof(table));
+        return BackgroundLoops.Add(services, provider => new ExpirySweeper(
             provider.GetTikvClient(clientName).Transactions,
-            table,
-            byExpiry,
+            table.Schema,
             provider.GetRequiredService<ILoggerFactory>().CreateLogger("TiKvActors.Client.Tables")
         ));
     }

@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using TiKvActors.Client.Tables;
 
 namespace TiKvActors.Client;
@@ -12,27 +11,18 @@ namespace TiKvActors.Client;
 public class TikvIndex<T>
     where T : class
 {
-    /// <summary>The encoded partition that <see cref="In"/> has chosen; otherwise empty.</summary>
-    private readonly List<object?> _partition;
-
     internal TikvIndex(IndexSchema schema, List<object?> partition)
     {
         Schema = schema;
-        _partition = partition;
+        Query = new(schema.Table, schema, partition);
     }
 
     /// <summary>The index's name.</summary>
     public string Name => Schema.Name;
 
-    private protected IndexSchema Schema { get; }
+    internal IndexSchema Schema { get; }
 
-    /// <exception cref="InvalidRequestException">The query names no partition, although it has to.</exception>
-    private protected List<object?> Partition =>
-        Schema.Section.IsPartitioned && _partition.Count == 0
-            ? throw new InvalidRequestException(
-                $"table {Schema.Table.Name} is partitioned: query {Schema} with In(partition)"
-            )
-            : _partition;
+    internal TableQuery<T> Query { get; }
 
     /// <summary>
     /// Returns the index of one partition. The indexes of a partitioned table can be queried only so.
@@ -42,60 +32,31 @@ public class TikvIndex<T>
 
     /// <summary>Returns the records with a value in a range.</summary>
     /// <param name="range">Null: all values.</param>
-    public async IAsyncEnumerable<T> ScanAsync(
+    public IAsyncEnumerable<T> ScanAsync(
         ITransactionalReader reader,
         TupleRange? range = null,
         ScanOptions? options = null,
-        [EnumeratorCancellation] CancellationToken cancellationToken = default
-    )
-    {
-        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
-        var scan = view.ScanAsync(KeysOf(range), options, cancellationToken).ConfigureAwait(false);
-        await using var cursor = scan.GetAsyncEnumerator();
-        var count = RecordBatches.FirstCount;
-        while (true)
-        {
-            var entries = new List<Pair>();
-            while (entries.Count < count && await cursor.MoveNextAsync())
-                entries.Add(cursor.Current);
-            if (entries.Count == 0)
-                yield break;
-            var rows = await view.LoadAsync(Schema, entries, cancellationToken).ConfigureAwait(false);
-            foreach (var row in rows)
-                yield return (T)row.Record;
-            count = RecordBatches.CountAfter(rows);
-        }
-    }
+        CancellationToken cancellationToken = default
+    ) => Query.ScanAsync(reader, range, options, cancellationToken);
 
     /// <summary>Returns a page of the records with a value in a range. Any reader can continue, at any time.</summary>
     /// <inheritdoc cref="TikvExtensions.ScanPageAsync"/>
-    public async Task<Page<T>> PageAsync(
+    public Task<Page<T>> PageAsync(
         ITransactionalReader reader,
         TupleRange? range = null,
         string? continuationToken = null,
         ScanOptions? options = null,
         CancellationToken cancellationToken = default
-    )
-    {
-        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
-        var entries = await view.ScanPageAsync(KeysOf(range), continuationToken, options, cancellationToken)
-            .ConfigureAwait(false);
-        var rows = await view.LoadAsync(Schema, entries.Items, cancellationToken).ConfigureAwait(false);
-        return new Page<T>(rows.ConvertAll(row => (T)row.Record), entries.ContinuationToken);
-    }
+    ) => Query.PageAsync(reader, range, continuationToken, options, cancellationToken);
 
     /// <summary>Counts the entries of a range in the stores. The time grows with their number.</summary>
     /// <inheritdoc cref="IKeyReader.CountAsync"/>
-    public async Task<long> CountAsync(
+    public Task<long> CountAsync(
         ITransactionalReader reader,
         TupleRange? range = null,
         int? limit = null,
         CancellationToken cancellationToken = default
-    )
-    {
-        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
-        return await view.CountAsync(KeysOf(range), limit, cancellationToken).ConfigureAwait(false);
-    }
+    ) => Query.CountAsync(reader, range, limit, cancellationToken);
 
     /// <summary>
     /// Adds the index to an existing table while that is in use, in small transactions. Programs that don't declare the
@@ -128,28 +89,10 @@ public class TikvIndex<T>
         CancellationToken cancellationToken = default
     ) => NewJob(transactions, progress, cancellationToken).VerifyAsync(Schema, repair);
 
-    /// <summary>Reads the records of entries that the transaction has scanned.</summary>
-    internal async Task<List<Row>> LoadAsync(
-        ITransaction transaction,
-        IReadOnlyList<Pair> entries,
-        CancellationToken cancellation
-    )
-    {
-        using var view = await OpenAsync(transaction, cancellation).ConfigureAwait(false);
-        return await view.LoadAsync(Schema, entries, cancellation).ConfigureAwait(false);
-    }
-
-    private protected ValueTask<TableReader> OpenAsync(ITransactionalReader reader, CancellationToken cancellation) =>
-        TableReader.OpenAsync(reader, Schema.Table, Schema, cancellation);
-
     private protected List<object?> Encode(TuplePart partition) =>
         Schema.Section.IsPartitioned
             ? [Schema.Table.EncodePartition(partition)]
             : throw new InvalidRequestException($"{Schema} has no partitions: query it without In");
-
-    /// <summary>Returns the stored keys of the entries in a range.</summary>
-    internal KeyRange KeysOf(TupleRange? range) =>
-        (range ?? TupleRange.All).KeysIn(Schema.Section, Schema.Type, Partition);
 
     private IndexJob NewJob(
         ITransactionClient client,
@@ -169,25 +112,9 @@ public sealed class TikvUniqueIndex<T, TValue> : TikvIndex<T>
     public override TikvUniqueIndex<T, TValue> In(TuplePart partition) => new(Schema, Encode(partition));
 
     /// <summary>Returns the record with a value; null if there is none, or if the value contains a null.</summary>
-    public async Task<T?> GetAsync(
+    public Task<T?> GetAsync(
         ITransactionalReader reader,
         TValue value,
         CancellationToken cancellationToken = default
-    )
-    {
-        TikvBytes key = Schema.Section.KeyOf([.. Partition, .. Schema.Type.Encode(value)]);
-        if (ReaderHandle.Open(reader) is { Transaction: null, AsSnapshot: null } client)
-        {
-            var latest = await LatestLookup.TryAsync(client, Schema, key, cancellationToken).ConfigureAwait(false);
-            if (latest.IsCertain)
-                return (T?)latest.Row?.Record;
-        }
-
-        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
-        if (await view.GetAsync(key, cancellationToken).ConfigureAwait(false) is not { } entry)
-            return null;
-        var rows = await view.LoadAsync(Schema, [new Pair(key.ToArray(), entry)], cancellationToken)
-            .ConfigureAwait(false);
-        return (T?)rows.SingleOrDefault()?.Record;
-    }
+    ) => Query.FindAsync(reader, Schema.Type.Encode(value), cancellationToken);
 }

@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
 using TiKvActors.Client.Tables;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -36,6 +35,7 @@ public sealed class TikvTable<T, TKey>
 {
     private readonly TableSchema<T, TKey> _schema;
     private readonly Func<T, TKey> _keyOf;
+    private readonly TableQuery<T> _query;
 
     /// <summary>Declares a table. Its first write creates it.</summary>
     /// <param name="name">Identifies the table in its keyspace. It cannot contain a dot.</param>
@@ -50,6 +50,7 @@ public sealed class TikvTable<T, TKey>
         ArgumentNullException.ThrowIfNull(key);
         _schema = new(name, key, isPartitioned);
         _keyOf = key;
+        _query = new(_schema, index: null, partition: []);
         if (isPartitioned && _schema.KeyType.Elements.Length < 2)
             throw new ArgumentException(
                 $"table {name} is partitioned, so its key is a tuple that begins with the partition"
@@ -59,16 +60,13 @@ public sealed class TikvTable<T, TKey>
     /// <summary>The table's name.</summary>
     public string Name => _schema.Name;
 
-    /// <summary>Null unless the records expire.</summary>
-    internal TikvIndex<T>? ExpiryIndex { get; private set; }
+    internal TableSchema Schema => _schema;
 
     /// <inheritdoc cref="TableSchema.OwnSerializer"/>
     internal ITikvSerializer OwnSerializer
     {
         init => _schema.OwnSerializer = value;
     }
-
-    private TableSection Records => _schema.Keys.Records;
 
     /// <summary>Returns a record's primary key.</summary>
     public TKey KeyOf(T record) => _keyOf(record ?? throw new ArgumentNullException(nameof(record)));
@@ -184,8 +182,7 @@ public sealed class TikvTable<T, TKey>
         // Records that are older than their member have its default, or a time computed from that.
         var times = Untyped<DateTime>(record => expires(record) is { Year: >= 1900 } time ? [time] : []);
         var index = Declare(new IndexSchema(_schema, "expiry", typeof(DateTime), times, isExpiry: true));
-        ExpiryIndex = new(index, partition: []);
-        return ExpiryIndex;
+        return new(index, partition: []);
     }
 
     /// <summary>
@@ -212,7 +209,7 @@ public sealed class TikvTable<T, TKey>
         ITransactionalReader reader,
         TKey key,
         CancellationToken cancellationToken = default
-    ) => (T?)(await GetRowAsync(reader, key, cancellationToken).ConfigureAwait(false))?.Record;
+    ) => (T?)(await _query.GetAsync(reader, _schema.Encode(key), cancellationToken).ConfigureAwait(false))?.Record;
 
     /// <summary>
     /// Reads a record with the version that <see cref="ReplaceAsync"/> needs. Returns null if it is absent.
@@ -223,89 +220,53 @@ public sealed class TikvTable<T, TKey>
         CancellationToken cancellationToken = default
     )
     {
-        var row = await GetRowAsync(reader, key, cancellationToken).ConfigureAwait(false);
+        var row = await _query.GetAsync(reader, _schema.Encode(key), cancellationToken).ConfigureAwait(false);
         return row is null ? null : new((T)row.Record, VersionOf(row.Value));
     }
 
     /// <summary>Reads records, in the order of the keys. Returns null for those that are absent.</summary>
-    public async Task<IReadOnlyList<T?>> BatchGetAsync(
+    public Task<IReadOnlyList<T?>> BatchGetAsync(
         ITransactionalReader reader,
         IEnumerable<TKey> keys,
         CancellationToken cancellationToken = default
-    )
-    {
-        var encoded = keys.Select(_schema.Encode).ToList();
-        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
-        var rows = await _schema.LoadAsync(view, encoded, cancellationToken).ConfigureAwait(false);
-        return rows.ConvertAll(row => (T?)row?.Record);
-    }
+    ) => _query.BatchGetAsync(reader, [.. keys.Select(_schema.Encode)], cancellationToken);
 
     /// <summary>Reads and locks a record, like SELECT ... FOR UPDATE in SQL.</summary>
     /// <inheritdoc cref="ITransaction.LockAsync(TikvBytes, TimeSpan?, CancellationToken)"/>
-    public async Task<T?> LockAsync(
+    public Task<T?> LockAsync(
         ITransaction transaction,
         TKey key,
         TimeSpan? wait = null,
         CancellationToken cancellationToken = default
-    )
-    {
-        var encoded = _schema.Encode(key);
-        using var view = await OpenAsync(transaction, cancellationToken).ConfigureAwait(false);
-        var value = await transaction
-            .LockAsync(_schema.StoredKeyOf(encoded), wait, cancellationToken)
-            .ConfigureAwait(false);
-        return value is null ? null : (T)_schema.Read(encoded, value, view.Serializer).Record;
-    }
+    ) => _query.LockAsync(transaction, _schema.Encode(key), wait, cancellationToken);
 
     /// <summary>Returns records in the order of their keys.</summary>
     /// <param name="range">Null: all records, of all partitions.</param>
-    public async IAsyncEnumerable<T> ScanAsync(
+    public IAsyncEnumerable<T> ScanAsync(
         ITransactionalReader reader,
         TupleRange? range = null,
         ScanOptions? options = null,
-        [EnumeratorCancellation] CancellationToken cancellationToken = default
-    )
-    {
-        var keys = SpansPartitions(range) ? Records.Bounds : KeysOf(range);
-        options?.Check(keys.Start.Span, keys.End.Span);
-        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
-        var pairs = SpansPartitions(range)
-            ? view.ScanAsync(keys, (options ?? new()) with { Limit = null }, cancellationToken).Where(Records.Contains)
-            : view.ScanAsync(keys, options, cancellationToken);
-        if (options?.Limit is { } limit)
-            pairs = pairs.Take(limit);
-        await foreach (var pair in pairs.ConfigureAwait(false))
-            yield return Read(pair, view);
-    }
+        CancellationToken cancellationToken = default
+    ) => _query.ScanAsync(reader, range, options, cancellationToken);
 
     /// <summary>Returns a page of records, in the order of their keys.</summary>
     /// <inheritdoc cref="TikvExtensions.ScanPageAsync"/>
-    public async Task<Page<T>> PageAsync(
+    public Task<Page<T>> PageAsync(
         ITransactionalReader reader,
         TupleRange? range = null,
         string? continuationToken = null,
         ScanOptions? options = null,
         CancellationToken cancellationToken = default
-    )
-    {
-        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
-        var page = await view.ScanPageAsync(KeysOf(range), continuationToken, options, cancellationToken)
-            .ConfigureAwait(false);
-        return new Page<T>(page.Items.Select(pair => Read(pair, view)).ToList(), page.ContinuationToken);
-    }
+    ) => _query.PageAsync(reader, range, continuationToken, options, cancellationToken);
 
     /// <summary>Counts records in the stores. The time grows with their number.</summary>
     /// <inheritdoc cref="IKeyReader.CountAsync"/>
-    public async Task<long> CountAsync(
+    public Task<long> CountAsync(
         ITransactionalReader reader,
         TupleRange? range = null,
         int? limit = null,
         CancellationToken cancellationToken = default
-    )
-    {
-        using var view = await OpenAsync(reader, cancellationToken).ConfigureAwait(false);
-        return await view.CountAsync(KeysOf(range), limit, cancellationToken).ConfigureAwait(false);
-    }
+    ) => _query.CountAsync(reader, range, limit, cancellationToken);
 
     /// <summary>Adds a record whose key must be absent.</summary>
     /// <exception cref="DuplicateValueException">Either this call or the commit throws this.</exception>
@@ -412,7 +373,7 @@ public sealed class TikvTable<T, TKey>
         CancellationToken cancellationToken = default
     )
     {
-        if (!Records.IsPartitioned)
+        if (!_schema.Keys.IsPartitioned)
             throw new InvalidRequestException($"table {Name} has no partitions");
         var encoded = TupleKey.FromParts([_schema.EncodePartition(partition)]);
         return new DeletionJob(new(transactions, Name, progress, cancellationToken)).ClearAsync(_schema, encoded);
@@ -469,44 +430,12 @@ public sealed class TikvTable<T, TKey>
     /// <summary>Follows the changes of records. The options cannot ask for raw keys, or for keys only.</summary>
     /// <param name="range">Null: all records, of all partitions.</param>
     /// <inheritdoc cref="ITikvClient.WatchAsync" path="/exception"/>
-    public async IAsyncEnumerable<TableUpdate<T>> WatchAsync(
+    public IAsyncEnumerable<TableUpdate<T>> WatchAsync(
         ITikvClient client,
         TupleRange? range = null,
         WatchOptions? options = null,
-        [EnumeratorCancellation] CancellationToken cancellationToken = default
-    )
-    {
-        if (options is { Raw: true } or { KeysOnly: true })
-            throw new InvalidRequestException("the watch of a table returns records: don't set Raw or KeysOnly");
-        var keys = SpansPartitions(range) ? Records.Bounds : KeysOf(range);
-        var catalog = TableCatalog.Of(client.Transactions);
-        await foreach (var update in client.WatchAsync(keys, options, cancellationToken).ConfigureAwait(false))
-        {
-            if (update.Changes.Count > 0)
-                await catalog.CheckReaderAsync(_schema, snapshot: null, cancellationToken).ConfigureAwait(false);
-            var changes = update.Changes.Select(ToRecordChange).OfType<RecordChange<T>>().ToList();
-            yield return new(update.Kind, changes, update.Cursor)
-            {
-                IsPartial = update.IsPartial,
-                WaitingFor = update.WaitingFor,
-            };
-        }
-
-        RecordChange<T>? ToRecordChange(KeyChange change)
-        {
-            if (change.Kind == ChangeKind.DeleteRange)
-                throw HistoryLostException.After(change.CommitTimestamp, "a range of the table's keys was deleted");
-            if (Records.Parse(change.Key) is not { } key)
-                return null;
-            var record = change.Kind == ChangeKind.Put ? Read(change.Value) : null;
-            return new RecordChange<T>(key, record, Read(change.PreviousValue), change.CommitTimestamp);
-
-            T? Read(TikvBytes? value) =>
-                value is null
-                    ? null
-                    : (T)_schema.Read(key, value.Value.ToArray(), client.Transactions.Serializer).Record;
-        }
-    }
+        CancellationToken cancellationToken = default
+    ) => new TableWatch<T>(_schema, client).RunAsync(range, options, cancellationToken);
 
     private static Func<T, IEnumerable<TValue>> One<TValue>(Func<T, TValue> value)
     {
@@ -543,30 +472,6 @@ public sealed class TikvTable<T, TKey>
             Cascades = onDelete == OnDelete.Cascade,
         };
         return new(Declare(reference), partition: []);
-    }
-
-    private bool SpansPartitions(TupleRange? range) =>
-        Records.IsPartitioned && range is not ({ HasLeading: true } or { HasBounds: true });
-
-    private KeyRange KeysOf(TupleRange? range)
-    {
-        if (Records.IsPartitioned && range is not { HasLeading: true })
-            throw new InvalidRequestException($"table {Name} is partitioned: begin the range with the partition");
-        return (range ?? TupleRange.All).KeysIn(Records, _schema.KeyType, partition: []);
-    }
-
-    private ValueTask<TableReader> OpenAsync(ITransactionalReader reader, CancellationToken cancellation) =>
-        TableReader.OpenAsync(reader, _schema, index: null, cancellation);
-
-    private T Read(Pair pair, TableReader view) =>
-        (T)_schema.Read(Records.Parse(pair.Key) ?? default, pair.Value, view.Serializer).Record;
-
-    private async Task<Row?> GetRowAsync(ITransactionalReader reader, TKey key, CancellationToken cancellation)
-    {
-        var encoded = _schema.Encode(key);
-        using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
-        var value = await view.GetAsync(_schema.StoredKeyOf(encoded), cancellation).ConfigureAwait(false);
-        return value is null ? null : _schema.Read(encoded, value, view.Serializer);
     }
 
     /// <inheritdoc cref="WritePlan.StoreAsync"/>

@@ -86,14 +86,18 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
     public async Task<List<IndexSchema>> RemoveAsync(TableSchema table, List<TupleKey> keys, IReadOnlyList<Row?>? rows)
     {
         var definition = (await tables.OpenAsync(table, cancellation).ConfigureAwait(false)).Definition;
-        if (definition.Indexes.Count > 0)
-            rows ??= await ReadForUpdateAsync(table, keys).ConfigureAwait(false);
-        foreach (var (i, key) in keys.Index())
+        if (definition.Indexes.Count > 0 && rows is null)
+            await LockAsync(keys.ConvertAll(table.StoredKeyOf)).ConfigureAwait(false);
+        for (var done = 0; done < keys.Count && definition.Indexes.Count > 0; )
         {
-            Add(new KeyWrite(Op.Del, table.StoredKeyOf(key)));
-            ChangeEntries(table, definition, rows?[i], after: null);
+            var batch = rows
+                ?? await table.LoadFirstAsync(_transaction, keys[done..], cancellation).ConfigureAwait(false);
+            foreach (var row in batch)
+                ChangeEntries(table, definition, row, after: null);
+            done += batch.Count;
         }
 
+        keys.ForEach(key => Add(new KeyWrite(Op.Del, table.StoredKeyOf(key))));
         return definition.ChildrenOf(table);
     }
 
@@ -135,12 +139,13 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
 
     private async Task<List<Row?>> ReadForUpdateAsync(TableSchema table, List<TupleKey> keys)
     {
-        if (_transaction.IsPessimistic)
-            await _transaction
-                .LockAsync(keys.ConvertAll(table.StoredKeyOf), wait: null, cancellation)
-                .ConfigureAwait(false);
+        await LockAsync(keys.ConvertAll(table.StoredKeyOf)).ConfigureAwait(false);
         return await table.LoadAsync(_transaction, keys, cancellation).ConfigureAwait(false);
     }
+
+    /// <summary>Lets a pessimistic transaction read the latest values of keys that it will write.</summary>
+    private Task LockAsync(List<TikvBytes> keys) =>
+        _transaction.IsPessimistic ? _transaction.LockAsync(keys, wait: null, cancellation) : Task.CompletedTask;
 
     /// <summary>Deletes the entries that a record no longer has, and updates its copies in the others.</summary>
     /// <param name="after">Has the value that is stored.</param>

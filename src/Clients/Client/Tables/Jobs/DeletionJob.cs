@@ -1,5 +1,3 @@
-using TiKvActors.Client.Reads;
-
 namespace TiKvActors.Client.Tables;
 
 /// <summary>Deletes any number of records, or a whole table.</summary>
@@ -32,29 +30,28 @@ internal sealed class DeletionJob(TableJob job)
         job.Catalog.Compare(table, lease).CheckIndexUser();
         var section = table.Keys.Records;
         var range = partition is null ? section.Bounds : KeyRange.Prefix(section.KeyOf(partition.Value));
-        while (true)
+        try
         {
-            var options = new ScanOptions { Limit = TableJob.MaxBatchKeys, KeysOnly = true };
-            var pairs = await job
-                .Catalog.Client.ScanAsync(range, options, job.Cancellation)
-                .ToListAsync(job.Cancellation)
+            await job.ForEachBatchAsync(range, _ => true, DeleteBatchAsync, Divide(table, KeyOf, IsCleared))
                 .ConfigureAwait(false);
-            if (pairs.Count == 0)
-                return job.Report;
-            List<TupleKey> keys = [.. pairs.Select(pair => section.Parse(pair.Key)).OfType<TupleKey>()];
-            try
-            {
-                await DeleteAsync(table, keys, IsCleared).ConfigureAwait(false);
-            }
-            catch (ReferenceViolationException e) when (job.Report.Records > 0)
-            {
-                var message = $"{e.Message}. {job.Report.Records} records before it are deleted already";
-                throw new ReferenceViolationException(message, e.Table, e.Reference, e.Parent);
-            }
-
-            job.AddToReport(new TableReport { Records = keys.Count });
-            range = ContinuationToken.RestAfter(range, pairs[^1].Key);
+            return job.Report;
         }
+        catch (ReferenceViolationException e) when (job.Report.Records > 0)
+        {
+            var message = $"{e.Message}. {job.Report.Records} records before it are deleted already";
+            throw new ReferenceViolationException(message, e.Table, e.Reference, e.Parent);
+        }
+
+        async Task<TableReport> DeleteBatchAsync(ITransaction transaction, List<Pair> pairs)
+        {
+            List<TupleKey> keys = [.. pairs.Select(KeyOf).OfType<TupleKey>()];
+            // Only their entries make it necessary that the records can be read.
+            var rows = table.Indexes.Count > 0 ? table.ReadAll(pairs, transaction.Serializer).ToList() : null;
+            await DeleteAsync(transaction, table, keys, rows, IsCleared).ConfigureAwait(false);
+            return new TableReport { Records = keys.Count };
+        }
+
+        TupleKey? KeyOf(Pair pair) => section.Parse(pair.Key);
 
         bool IsCleared(TableSchema other, TupleKey key) =>
             other == table && (partition is null || TupleKey.FromParts(key.Decode()[..1]) == partition);
@@ -67,36 +64,33 @@ internal sealed class DeletionJob(TableJob job)
         return new TableReport { StaleEntries = pairs.Count };
     }
 
-    /// <summary>Deletes records in as many transactions as they and their descendants need.</summary>
-    private async Task DeleteAsync(TableSchema table, List<TupleKey> keys, Func<TableSchema, TupleKey, bool> isCleared)
-    {
-        while (keys.Count > 0)
-        {
-            try
-            {
-                await job.Catalog.RunAsync(DeleteAllAsync, job.Cancellation).ConfigureAwait(false);
-                return;
-            }
-            catch (TxnTooLargeException) when (keys.Count > 1)
-            {
-                await DeleteAsync(table, keys[..(keys.Count / 2)], isCleared).ConfigureAwait(false);
-                keys = keys[(keys.Count / 2)..];
-            }
-            catch (TxnTooLargeException)
-            {
-                if (!await DeleteChildrenAsync(table, keys[0], isCleared).ConfigureAwait(false))
-                    throw;
-            }
-        }
+    private Task DeleteAsync(
+        ITransaction transaction,
+        TableSchema table,
+        List<TupleKey> keys,
+        List<Row>? rows,
+        Func<TableSchema, TupleKey, bool> isCleared
+    ) =>
+        TableTransaction
+            .Of(transaction)
+            .WriteAsync(
+                plan => new Cascade(plan, isCleared, job.Cancellation).DeleteAsync(table, keys, rows),
+                job.Cancellation
+            );
 
-        Task DeleteAllAsync(ITransaction transaction) =>
-            TableTransaction
-                .Of(transaction)
-                .WriteAsync(
-                    plan => new Cascade(plan, isCleared, job.Cancellation).DeleteAsync(table, keys),
-                    job.Cancellation
-                );
-    }
+    /// <summary>Deletes the descendants of a record first, if one transaction can't hold them.</summary>
+    private BatchRecovery Divide(
+        TableSchema table,
+        Func<Pair, TupleKey?> keyOf,
+        Func<TableSchema, TupleKey, bool> isCleared
+    ) =>
+        new(
+            error => error is TxnTooLargeException,
+            async (pair, error) =>
+                await DeleteChildrenAsync(table, keyOf(pair)!.Value, isCleared).ConfigureAwait(false)
+                    ? true
+                    : throw error
+        );
 
     /// <returns>False if the record has no children that its deletion would delete.</returns>
     private async Task<bool> DeleteChildrenAsync(
@@ -110,24 +104,24 @@ internal sealed class DeletionJob(TableJob job)
         foreach (var reference in table.Children)
         {
             var range = KeyRange.Prefix(reference.Section.KeyOf(parent));
-            string? token = null;
-            do
+            var recovery = Divide(reference.Table, reference.OwnerOf, isCleared);
+            await job.ForEachBatchAsync(range, _ => true, DeleteBatchAsync, recovery).ConfigureAwait(false);
+
+            async Task<TableReport> DeleteBatchAsync(ITransaction transaction, List<Pair> entries)
             {
-                var options = new ScanOptions { Limit = TableJob.MaxBatchKeys };
-                (var entries, token) = await job
-                    .Catalog.Client.ScanPageAsync(range, token, options, job.Cancellation)
-                    .ConfigureAwait(false);
-                var rows = await reference
-                    .LoadAsync(job.Catalog.Client, entries, job.Cancellation)
-                    .ConfigureAwait(false);
-                var children = rows.OfType<Row>().Select(row => row.Key).ToList();
-                children.RemoveAll(key =>
-                    _ancestors.Contains((reference.Table, key))
-                    || !(reference.Cascades || isCleared(reference.Table, key))
-                );
-                await DeleteAsync(reference.Table, children, isCleared).ConfigureAwait(false);
-                hasDeleted |= children.Count > 0;
-            } while (token is not null);
+                var rows = await reference.LoadFirstAsync(transaction, entries, job.Cancellation).ConfigureAwait(false);
+                TableJob.EndBatch(entries, rows.Count);
+                var children = rows.OfType<Row>()
+                    .Where(row => !_ancestors.Contains((reference.Table, row.Key)))
+                    .Where(row => reference.Cascades || isCleared(reference.Table, row.Key))
+                    .ToList();
+                if (children.Count == 0)
+                    return new TableReport();
+                var keys = children.ConvertAll(child => child.Key);
+                await DeleteAsync(transaction, reference.Table, keys, children, isCleared).ConfigureAwait(false);
+                hasDeleted = true;
+                return new TableReport();
+            }
         }
 
         _ancestors.Remove((table, parent));

@@ -7,14 +7,8 @@ namespace TiKvActors.Client.Tables;
 /// Deletes expired records. Each transaction finds and deletes its records, so it conflicts with one that extends
 /// their lives.
 /// </summary>
-internal sealed partial class ExpirySweeper<T, TKey>(
-    ITransactionClient transactions,
-    TikvTable<T, TKey> table,
-    TikvIndex<T> byExpiry,
-    ILogger log
-) : IBackgroundLoop
-    where T : class
-    where TKey : notnull
+internal sealed partial class ExpirySweeper(ITransactionClient transactions, TableSchema table, ILogger log)
+    : IBackgroundLoop
 {
     private static readonly TimeSpan _interval = TimeSpan.FromSeconds(10);
 
@@ -52,37 +46,16 @@ internal sealed partial class ExpirySweeper<T, TKey>(
         var now = clock.Time.UtcDateTime;
         if (now >= _nextRetry)
             _from = null;
-        var expired = new TupleRange { From = _from, Before = now };
-        var limit = RecordBatches.FirstCount;
+        var byExpiry = table.Indexes.Find(index => index.IsExpiry)!;
+        var expired = byExpiry.KeysOf(new TupleRange { From = _from, Before = now }, partition: []);
         var refused = 0L;
         string? firstReason = null;
-        string? position = null;
-        Page<Pair>? page = null;
-        List<Row> rows = [];
-        while (true)
-        {
-            try
-            {
-                await catalog.RunAsync(DeleteBatchAsync, cancellation).ConfigureAwait(false);
-                limit = Math.Min(2 * limit, RecordBatches.CountAfter(rows));
-            }
-            catch (Exception e)
-                when (e is ReferenceViolationException or TxnTooLargeException or UnreadableValueException
-                    && page is not null
-                )
-            {
-                limit = Math.Max(page.Items.Count / 2, 1);
-                if (page.Items.Count > 1)
-                    continue;
-                refused++;
-                firstReason ??= e.Message;
-            }
-
-            position = page!.ContinuationToken;
-            if (position is null)
-                break;
-        }
-
+        var recovery = new BatchRecovery(
+            error => error is ReferenceViolationException or TxnTooLargeException or UnreadableValueException,
+            SkipAsync
+        );
+        var job = new TableJob(transactions, table.Name, progress: null, cancellation);
+        await job.ForEachBatchAsync(expired, _ => true, DeleteBatchAsync, recovery).ConfigureAwait(false);
         if (firstReason is null)
             return 0;
         LogRefused(refused, table.Name, firstReason);
@@ -91,19 +64,34 @@ internal sealed partial class ExpirySweeper<T, TKey>(
         _from = now;
         return refused;
 
-        async Task DeleteBatchAsync(ITransaction transaction)
+        Task<bool> SkipAsync(Pair entry, Exception error)
         {
-            var options = new ScanOptions { Limit = limit };
-            // The entries say where to continue, even if their records can't be read.
-            page = await transaction
-                .ScanPageAsync(byExpiry.KeysOf(expired), position, options, cancellation)
+            refused++;
+            firstReason ??= error.Message;
+            return Task.FromResult(false);
+        }
+
+        async Task<TableReport> DeleteBatchAsync(ITransaction transaction, List<Pair> entries)
+        {
+            List<Row> rows;
+            using (
+                var view = await TableReader.OpenAsync(transaction, table, byExpiry, cancellation).ConfigureAwait(false)
+            )
+            {
+                var loaded = await view.LoadFirstAsync(entries, cancellation).ConfigureAwait(false);
+                TableJob.EndBatch(entries, loaded.Count);
+                rows = [.. loaded.OfType<Row>()];
+            }
+
+            var keys = rows.ConvertAll(row => row.Key);
+            await TableTransaction
+                .Of(transaction)
+                .WriteAsync(
+                    plan => new Cascade(plan, isCleared: null, cancellation).DeleteAsync(table, keys, rows),
+                    cancellation
+                )
                 .ConfigureAwait(false);
-            rows = await byExpiry.LoadAsync(transaction, page.Items, cancellation).ConfigureAwait(false);
-            // Even an empty write would create the table.
-            if (rows.Count > 0)
-                await table
-                    .BatchDeleteAsync(transaction, rows.Select(row => table.KeyOf((T)row.Record)), cancellation)
-                    .ConfigureAwait(false);
+            return new TableReport { Records = rows.Count };
         }
     }
 

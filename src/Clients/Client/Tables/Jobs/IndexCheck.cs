@@ -9,11 +9,14 @@ internal sealed class IndexCheck(IndexSchema index, bool repair, CancellationTok
     /// <summary>A batch of records ends when they have this many entries.</summary>
     private const int MaxBatchEntries = 4 * TableJob.MaxBatchKeys;
 
+    /// <param name="pairs">Loses the entries whose records don't fit into this batch.</param>
     public async Task<TableReport> FindStaleAsync(ITransaction transaction, List<Pair> pairs)
     {
         var entries = pairs.FindAll(index.Section.Contains);
-        var rows = await index.LoadAsync(transaction, entries, cancellation).ConfigureAwait(false);
-        var stale = entries.Where((_, i) => rows[i] is null).ToList();
+        var rows = await index.LoadFirstAsync(transaction, entries, cancellation).ConfigureAwait(false);
+        if (rows.Count < entries.Count)
+            TableJob.EndBatch(pairs, pairs.IndexOf(entries[rows.Count]));
+        var stale = entries.Take(rows.Count).Where((_, i) => rows[i] is null).ToList();
         foreach (var entry in repair ? stale : [])
             await transaction.DeleteAsync(entry.Key, cancellation).ConfigureAwait(false);
         return new TableReport { StaleEntries = stale.Count };
@@ -36,13 +39,15 @@ internal sealed class IndexCheck(IndexSchema index, bool repair, CancellationTok
             records++;
         }
 
-        pairs.RemoveRange(taken, pairs.Count - taken);
-        // The transaction keeps what it has read, so the gets below need no requests.
+        TableJob.EndBatch(pairs, taken);
+        // The transaction keeps what it has read, so the gets below need requests only for large values.
         var keys = entries
             .Select(one => one.Entry)
             .Where(entry => !entry.IsTooLong)
             .SelectMany(entry => new[] { entry.Key, entry.ParentKey });
-        await transaction.BatchGetAsync([.. keys.OfType<TikvBytes>().Distinct()], cancellation).ConfigureAwait(false);
+        await transaction
+            .BatchGetFirstAsync([.. keys.OfType<TikvBytes>().Distinct()], cancellation)
+            .ConfigureAwait(false);
         var violations = new List<IndexViolation>();
         var missing = 0;
         foreach (var (entry, record) in entries)
@@ -88,7 +93,7 @@ internal sealed class IndexCheck(IndexSchema index, bool repair, CancellationTok
             var isOwn = index.OwnerOf(stored) == entry.Owner;
             if (
                 !isOwn
-                && await index.LoadAsync(transaction, [stored], cancellation).ConfigureAwait(false) is [{ } other]
+                && await index.LoadFirstAsync(transaction, [stored], cancellation).ConfigureAwait(false) is [{ } other]
             )
             {
                 report(

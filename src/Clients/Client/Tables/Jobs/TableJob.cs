@@ -2,6 +2,11 @@ using TiKvActors.Client.Reads;
 
 namespace TiKvActors.Client.Tables;
 
+/// <summary>What a job does about a pair whose work fails even in a batch of its own.</summary>
+/// <param name="Handles">Returns whether an error is one of those.</param>
+/// <param name="RunAsync">Returns true to try the pair again, and false to skip it.</param>
+internal sealed record BatchRecovery(Func<Exception, bool> Handles, Func<Pair, Exception, Task<bool>> RunAsync);
+
 /// <summary>
 /// One call that works through a table in small transactions, each with a lease on the definition. Each step begins
 /// with the stored state, so a job can end anywhere, and several can run at once. See docs/internals/tables.md.
@@ -14,7 +19,7 @@ internal sealed class TableJob(
 )
 {
     public const int MaxBatchKeys = 512;
-    private const int MaxBatchBytes = 1 << 20;
+    public const int MaxBatchBytes = 1 << 20;
 
     public TableCatalog Catalog { get; } = TableCatalog.Of(transactions);
 
@@ -23,6 +28,9 @@ internal sealed class TableJob(
     public CancellationToken Cancellation => cancellation;
 
     public TableReport Report { get; set; } = new();
+
+    /// <summary>Leaves the pairs after a number of them to the next batch.</summary>
+    public static void EndBatch(List<Pair> pairs, int count) => pairs.RemoveRange(count, pairs.Count - count);
 
     /// <returns>Null if the table doesn't exist.</returns>
     public Task<DefinitionLease?> ReadDefinitionAsync() => Catalog.ReadLatestAsync(table, cancellation);
@@ -62,13 +70,14 @@ internal sealed class TableJob(
     }
 
     /// <param name="isCurrent">Returns whether the work still makes sense.</param>
-    /// <param name="work">May remove pairs from the end, but not the first. They become part of the next batch.</param>
+    /// <param name="work">May call <see cref="EndBatch"/>, but must keep the first pair.</param>
     /// <returns>False if the work has stopped, because another job has changed the definition.</returns>
     /// <exception cref="TxnTooLargeException">The work for a single pair exceeds the limits.</exception>
     public async Task<bool> ForEachBatchAsync(
         KeyRange range,
         Func<TableDefinition, bool> isCurrent,
-        Func<ITransaction, List<Pair>, Task<TableReport>> work
+        Func<ITransaction, List<Pair>, Task<TableReport>> work,
+        BatchRecovery? recovery = null
     )
     {
         var limit = MaxBatchKeys;
@@ -81,10 +90,16 @@ internal sealed class TableJob(
             {
                 await Catalog.RunAsync(RunBatchAsync, cancellation).ConfigureAwait(false);
             }
-            catch (TxnTooLargeException) when (pairs.Count > 1)
+            catch (Exception e) when (pairs.Count > 1 && (e is TxnTooLargeException || recovery?.Handles(e) == true))
             {
                 limit = pairs.Count / 2;
                 continue;
+            }
+            catch (Exception e) when (pairs is [var failing] && recovery?.Handles(e) == true)
+            {
+                if (await recovery.RunAsync(failing, e).ConfigureAwait(false))
+                    continue;
+                done = new TableReport();
             }
 
             if (done is null)

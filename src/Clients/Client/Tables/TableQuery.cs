@@ -1,0 +1,191 @@
+using System.Runtime.CompilerServices;
+
+namespace TiKvActors.Client.Tables;
+
+/// <summary>An entry as it is stored. It is decoded on demand.</summary>
+internal readonly record struct StoredEntry(IndexSchema Index, Pair Pair)
+{
+    /// <summary>Begins with the indexed value, after the partition if the index has one.</summary>
+    public TupleKey Value => Index.Section.Parse(Pair.Key)!.Value;
+
+    /// <summary>The primary key of the record.</summary>
+    public TupleKey Owner => Index.OwnerOf(Pair)!.Value;
+}
+
+/// <summary>Reads the records of a table, by their keys or through an index. Immutable.</summary>
+/// <param name="index">Null: by their keys.</param>
+/// <param name="partition">The encoded partition of an index that has them; otherwise empty.</param>
+internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<object?> partition)
+    where T : class
+{
+    private const int FirstBatchEntries = 32;
+    private const int MaxBatchEntries = 256;
+
+    public async Task<Row?> GetAsync(ITransactionalReader reader, TupleKey key, CancellationToken cancellation)
+    {
+        using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
+        var value = await view.GetAsync(table.StoredKeyOf(key), cancellation).ConfigureAwait(false);
+        return value is null ? null : table.Read(key, value, view.Serializer);
+    }
+
+    public async Task<IReadOnlyList<T?>> BatchGetAsync(
+        ITransactionalReader reader,
+        List<TupleKey> keys,
+        CancellationToken cancellation
+    )
+    {
+        using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
+        var rows = await table.LoadAsync(view, keys, cancellation).ConfigureAwait(false);
+        return rows.ConvertAll(row => (T?)row?.Record);
+    }
+
+    public async Task<T?> LockAsync(
+        ITransaction transaction,
+        TupleKey key,
+        TimeSpan? wait,
+        CancellationToken cancellation
+    )
+    {
+        using var view = await OpenAsync(transaction, cancellation).ConfigureAwait(false);
+        var own = TableTransaction.Of(transaction).Transaction;
+        var value = await own.LockAsync(table.StoredKeyOf(key), wait, cancellation).ConfigureAwait(false);
+        return (T?)(value is null ? null : table.Read(key, value, view.Serializer))?.Record;
+    }
+
+    /// <summary>Returns the record that has a value of a unique index.</summary>
+    public async Task<T?> FindAsync(ITransactionalReader reader, List<object?> value, CancellationToken cancellation)
+    {
+        value = [.. Partition, .. value];
+        if (ReaderHandle.Open(reader) is { Transaction: null, AsSnapshot: null } client)
+        {
+            var latest = await LatestLookup.TryAsync(client, index!, value, cancellation).ConfigureAwait(false);
+            if (latest.IsCertain)
+                return (T?)latest.Row?.Record;
+        }
+
+        using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
+        TikvBytes key = view.Index!.Section.KeyOf(value);
+        if (await view.GetAsync(key, cancellation).ConfigureAwait(false) is not { } entry)
+            return null;
+        var rows = await view.LoadFirstAsync([new Pair(key.ToArray(), entry)], cancellation).ConfigureAwait(false);
+        return (T?)rows[0]?.Record;
+    }
+
+    public async IAsyncEnumerable<T> ScanAsync(
+        ITransactionalReader reader,
+        TupleRange? range,
+        ScanOptions? options,
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
+    {
+        using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
+        var isMixed = index is null && table.SpansPartitions(range);
+        var keys = isMixed ? table.Keys.Records.Bounds : KeysOf(view, range);
+        await foreach (var (_, row) in ScanRowsAsync(view, keys, options, isMixed, cancellation).ConfigureAwait(false))
+            yield return (T)row.Record;
+    }
+
+    public async Task<Page<T>> PageAsync(
+        ITransactionalReader reader,
+        TupleRange? range,
+        string? token,
+        ScanOptions? options,
+        CancellationToken cancellation
+    )
+    {
+        using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
+        var page = await view.ScanPageAsync(KeysOf(view, range), token, options, cancellation).ConfigureAwait(false);
+        var records = new List<T>();
+        for (List<Pair> rest = [.. page.Items]; rest.Count > 0; )
+        {
+            var rows = await view.LoadFirstAsync(rest, cancellation).ConfigureAwait(false);
+            records.AddRange(rows.OfType<Row>().Select(row => (T)row.Record));
+            rest.RemoveRange(0, rows.Count);
+        }
+
+        return new Page<T>(records, page.ContinuationToken);
+    }
+
+    public async Task<long> CountAsync(
+        ITransactionalReader reader,
+        TupleRange? range,
+        int? limit,
+        CancellationToken cancellation
+    )
+    {
+        using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
+        return await view.CountAsync(KeysOf(view, range), limit, cancellation).ConfigureAwait(false);
+    }
+
+    /// <summary>Returns the first entries of a range, without reading their records.</summary>
+    public async Task<List<StoredEntry>> ScanEntriesAsync(
+        ITransactionalReader reader,
+        TupleRange range,
+        int limit,
+        CancellationToken cancellation
+    )
+    {
+        using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
+        return await view.ScanAsync(KeysOf(view, range), new ScanOptions { Limit = limit }, cancellation)
+            .Select(pair => new StoredEntry(view.Index!, pair))
+            .ToListAsync(cancellation)
+            .ConfigureAwait(false);
+    }
+
+    /// <exception cref="InvalidRequestException">The query names no partition, although it has to.</exception>
+    private List<object?> Partition =>
+        index!.Section.IsPartitioned && partition.Count == 0
+            ? throw new InvalidRequestException($"table {table.Name} is partitioned: query {index} with In(partition)")
+            : partition;
+
+    private ValueTask<TableReader> OpenAsync(ITransactionalReader reader, CancellationToken cancellation) =>
+        TableReader.OpenAsync(reader, table, index, cancellation);
+
+    private KeyRange KeysOf(TableReader view, TupleRange? range) =>
+        view.Index?.KeysOf(range, Partition) ?? table.KeysOf(range);
+
+    /// <summary>Returns each record with the key of the record or the entry.</summary>
+    /// <param name="isMixed">True if the range has entries between its records.</param>
+    private async IAsyncEnumerable<(byte[] Key, Row Row)> ScanRowsAsync(
+        TableReader view,
+        KeyRange keys,
+        ScanOptions? options,
+        bool isMixed,
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
+    {
+        options ??= new ScanOptions();
+        options.Check(keys.Start.Span, keys.End.Span);
+        var left = options.Limit ?? long.MaxValue;
+        var pairs = view.ScanAsync(keys, isMixed ? options with { Limit = null } : options, cancellation);
+        await using var cursor = (isMixed ? pairs.Where(table.Keys.Records.Contains) : pairs)
+            .ConfigureAwait(false)
+            .GetAsyncEnumerator();
+        var batch = new List<Pair>();
+        for (var count = FirstBatchEntries; ; count = MaxBatchEntries)
+        {
+            // Records need no further request, so they are returned one by one.
+            var wanted = index is null ? 1 : Math.Min(count, left);
+            var bytes = batch.Sum(pair => (long)pair.Value.Length);
+            while (batch.Count < wanted && bytes < TableJob.MaxBatchBytes && await cursor.MoveNextAsync())
+            {
+                batch.Add(cursor.Current);
+                bytes += cursor.Current.Value.Length;
+            }
+
+            if (batch.Count == 0)
+                yield break;
+            var rows = await view.LoadFirstAsync(batch, cancellation).ConfigureAwait(false);
+            for (var i = 0; i < rows.Count; i++)
+            {
+                if (rows[i] is not { } row)
+                    continue;
+                yield return (batch[i].Key, row);
+                if (--left == 0)
+                    yield break;
+            }
+
+            batch.RemoveRange(0, rows.Count);
+        }
+    }
+}
