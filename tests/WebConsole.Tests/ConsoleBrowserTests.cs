@@ -197,6 +197,22 @@ public sealed class ConsoleBrowserTests
         await browser.Link("Delete").ClickAsync();
         await browser.ConfirmAsync("is deleted");
         await Expect(browser.Rows("Versions")).ToContainTextAsync(["delete", "put"]);
+
+        const string Record = "kind=transactional&key=(%22table:user%22,%22record%22,1)";
+        foreach (var action in new[] { $"delete-key?{Record}", $"put-key?{Record}&value=v" })
+        {
+            var refused = await browser.Page.APIRequest.PostAsync($"/actions/{action}");
+            Assert.Equal(409, refused.Status);
+            Assert.Contains("belongs to table user", await refused.TextAsync());
+        }
+
+        await browser.Page.GotoAsync($"/key?{Record}");
+        await browser.Link("Force a change").ClickAsync();
+        await browser.Page.GetByLabel("New value").FocusAsync();
+        await browser.Page.Keyboard.InsertTextAsync(new string('x', 3000));
+        await browser.Page.Keyboard.PressAsync("Enter");
+        await browser.ConfirmAsync("bypasses the key's table");
+        await Expect(browser.Page.Locator(".value")).ToHaveTextAsync(new string('x', 3000));
     }
 
     [ProgramFact(Browser.Program)]

@@ -68,6 +68,66 @@ public sealed class TablePageTests(SharedPlayground cluster) : IDisposable
     }
 
     [Fact]
+    public async Task Search_finds_a_record_by_its_key_and_by_each_unique_index()
+    {
+        var (keyspace, client) = await cluster.CreateKeyspaceAsync();
+        var lines = new TikvTable<Line, (int, int)>("line", line => (line.Tenant, line.Id), isPartitioned: true);
+        lines.UniqueIndex("text", line => line.Text, isCovering: true);
+        lines.UniqueIndex("typed", line => (Descending.Of(new DateTime(2020, 1, line.Id)), line.Id + 0.5m));
+        await client.Transactions.RunAsync(t => lines.BatchPutAsync(t, [new(1, 2, "a, \"b\""), new(1, 3, "")]));
+        var table = $"/table?keyspace={keyspace}&name=line";
+
+        Assert.Equal(["2"], await FindAsync("index=&part1=1&part2=2"));
+        Assert.Equal(["2"], await FindAsync("index=text&part1=1&part2=a,+%22b%22"));
+        Assert.Equal(["3"], await FindAsync("index=text&part1=1&part2="));
+        Assert.Equal(["3"], await FindAsync("index=typed&part1=1&part2=2020-01-03T02:00%2B02:00&part3=3.50"));
+        Assert.Empty(await FindAsync("index=text&part1=2&part2="));
+        Assert.Equal(3, Regex.Count(await _http.GetStringAsync(table), ">Find<"));
+        foreach (var malformed in new[] { "part1=1", "part1=1&part2=x", "index=typed&part1=1&part2=soon&part3=1" })
+        {
+            using var response = await _http.GetAsync($"{table}&{malformed}");
+            Assert.Equal(HttpStatusCode.BadRequest, response.StatusCode);
+        }
+
+        async Task<IEnumerable<string>> FindAsync(string query) =>
+            RowsOf(await _http.GetStringAsync($"{table}&{query}")).Select(cells => cells[1]);
+    }
+
+    [Fact]
+    public async Task Entries_are_decoded_and_lead_to_their_formatted_records()
+    {
+        var (keyspace, client) = await cluster.CreateKeyspaceAsync();
+        var lines = new TikvTable<Line, (int, int)>("line", line => (line.Tenant, line.Id), isPartitioned: true);
+        lines.MultiIndex("day", line =>
+            Enumerable.Repeat((Descending.Of(new DateTime(2020, 1, 2)), 1.5m), line.Id == 0 ? 1 : 0)
+        );
+        Line[] others = [.. Enumerable.Range(1, 300).Select(id => new Line(1, id, ""))];
+        await client.Transactions.RunAsync(t =>
+            lines.BatchPutAsync(t, [new(1, 0, ""), .. others, new(2, 0, "<b>Zoë 😀 \"{,\" \\u0041 \u202E")])
+        );
+
+        var table = await _http.GetStringAsync($"/table?keyspace={keyspace}&name=line");
+        var entries = await _http.GetStringAsync(LinkOf(table, "Entries of day"));
+        var entry = await _http.GetStringAsync(LinkOf(entries, "Open"));
+        var record = await _http.GetStringAsync(LinkOf(entries, @"\(2, 0\)"));
+
+        Assert.Contains("(2, 2020-01-02T00:00:00Z, 1.5)", entries);
+        Assert.Contains("(1, 2020-01-02T00:00:00Z, 1.5)", entry);
+        Assert.Equal(LinkOf(entries, @"\(1, 0\)"), LinkOf(entry, @"\(1, 0\)"));
+        Assert.DoesNotContain("<b>", record);
+        Assert.Contains(
+            """
+            {
+              "tenant": 2,
+              "id": 0,
+              "text": "<b>Zoë 😀 \"{,\" \\u0041 \u202E"
+            }
+            """,
+            WebUtility.HtmlDecode(record)
+        );
+    }
+
+    [Fact]
     public async Task Page_of_queues_shows_the_backlog_and_the_dead_letters()
     {
         var (keyspace, client) = await cluster.CreateKeyspaceAsync();

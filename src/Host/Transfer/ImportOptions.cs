@@ -38,6 +38,9 @@ internal sealed record ImportOptions
 
     public bool IsTransactional { get; init; }
 
+    /// <summary>Whether rows may have the keys of the .NET client's tables.</summary>
+    public bool IsForced { get; init; }
+
     /// <summary>The first line to import, counted from 1.</summary>
     public long FirstLine { get; init; } = 1;
 

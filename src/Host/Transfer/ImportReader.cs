@@ -4,6 +4,7 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Unicode;
 using CsvHelper;
+using TiKvActors.Client.Tables;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 
@@ -243,6 +244,8 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
         byte[] key = [.. options.Prefix, .. pair.Key];
         if (RequestLimits.CheckEntry(key, pair.Value.Length) is { } error)
             throw new FormatException(error);
+        if (options is { IsTransactional: true, IsForced: false } && StoredTable.DirectWriteError(key) is { } refusal)
+            throw new FormatException(refusal);
         return pair with { Key = key };
     }
 

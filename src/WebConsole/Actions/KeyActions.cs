@@ -1,3 +1,5 @@
+using Microsoft.AspNetCore.Http;
+using TiKvActors.Client.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.WebConsole.Cluster;
 using TiKvActors.WebConsole.Web;
@@ -36,7 +38,7 @@ internal static class KeyActions
             )
             {
                 IsDestructive = true,
-                Warnings = WarningsFor(consoleRequest, key),
+                Warnings = CheckWrite(consoleRequest, key),
             }
         );
     }
@@ -61,7 +63,7 @@ internal static class KeyActions
             )
             {
                 IsDestructive = true,
-                Warnings = WarningsFor(consoleRequest, key),
+                Warnings = CheckWrite(consoleRequest, key),
             }
         );
     }
@@ -84,6 +86,24 @@ internal static class KeyActions
         consoleRequest.Keys is { HasKeyspaces: false, Kinds.Count: > 1 }
             ? [$"This is the cluster's first write, so it will have only {Format.Words(key.Kind)} keys permanently."]
             : [];
+
+    public static bool IsForced(Query query) => query.Text("force") == "yes";
+
+    /// <inheritdoc cref="StoredTable.DirectWriteError"/>
+    public static string? DirectWriteError(UserKey key) =>
+        key.Kind != KeyKind.Raw && StoredTable.DirectWriteError(key.Key) is { } error ? Format.Sentence(error) : null;
+
+    /// <returns>The warnings for a write or a deletion.</returns>
+    /// <exception cref="HttpErrorException">The key belongs to a table, and the action is not forced.</exception>
+    private static IReadOnlyList<string> CheckWrite(ConsoleRequest consoleRequest, UserKey key)
+    {
+        var isForced = IsForced(consoleRequest.Query);
+        if (DirectWriteError(key) is not { } error)
+            return WarningsFor(consoleRequest, key);
+        return isForced
+            ? ["This change bypasses the key's table, and can break its indexes and references: verify them."]
+            : throw new HttpErrorException(error, StatusCodes.Status409Conflict);
+    }
 
     private static string Describe(UserKey key) =>
         $"{Format.Words(key.Kind)} key{(key.Keyspace is null ? "" : $" in keyspace {key.Keyspace}")}";

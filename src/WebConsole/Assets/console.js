@@ -20,6 +20,8 @@ async function fetchPage(url, options = {}) {
     headers: { Accept: 'text/html', ...options.headers },
     signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
   });
+  if (response.status === 414 || response.status === 431)
+    throw new Error('The value is too long for the console, and nothing was written. Use tkv with put --file.');
   const text = await response.text();
   if (!response.headers.get('Content-Type')?.startsWith('text/html'))
     throw new Error(text || `status ${response.status}`);

@@ -48,6 +48,46 @@ public sealed class TableCommandTests(SharedPlayground cluster) : IDisposable
     }
 
     [Fact]
+    public async Task List_escapes_names_and_shows_a_replacing_index_by_its_declared_name()
+    {
+        var (keyspace, client) = await cluster.CreateKeyspaceAsync();
+        await PutAsync(client, new("table:lost\e[2J", "record", 1), "{}");
+        await PutAsync(
+            client,
+            new("table:two\nlines"),
+            """{"format":1,"indexes":{"bell\u0007.2":{"id":1,"state":"Ready","type":"(long)","parent":"\u009B"}}}"""
+        );
+
+        var (text, warnings) = await cluster.RunAsync(0, "table", "list", "--keyspace", keyspace);
+
+        Assert.Matches(@"two\\x0Alines .* bell\\x07 \(refers to \\xC2\\x9B, ready\)", text);
+        Assert.Contains(@"table lost\x1B[2J has keys", warnings);
+        Assert.DoesNotContain(text + warnings, character => char.IsControl(character) && character != '\n');
+    }
+
+    [Theory]
+    [InlineData("put|KEY|new", "", "new")]
+    [InlineData("delete|KEY", "", null)]
+    [InlineData("run|FILE", "put other 1\ndelete KEY\ninsert KEY new", "new")]
+    [InlineData("import|FILE|--format=escaped", "KEY\tnew\n", "new")]
+    public async Task Direct_write_to_a_table_is_refused_unless_forced(string command, string file, string? forced)
+    {
+        const string Key = @"\x02table:queue:mail\x00\x02record\x00\x15\x01";
+        var (keyspace, client) = await cluster.CreateKeyspaceAsync();
+        var key = new TupleKey("table:queue:mail", "record", 1);
+        await PutAsync(client, key, "old");
+        await File.WriteAllTextAsync(_directory.File("input"), file.Replace("KEY", Key));
+        var words = command.Replace("KEY", Key).Replace("FILE", _directory.File("input")).Split('|');
+
+        var (_, error) = await cluster.RunAsync(1, ["txn", .. words, "--keyspace", keyspace]);
+
+        Assert.Contains("belongs to table queue:mail", error);
+        Assert.Equal("old", Assert.Single(await client.Transactions.ScanAsync(KeyRange.All).ToListAsync()).ValueString);
+        await cluster.RunAsync(0, ["txn", .. words, "--keyspace", keyspace, "--force"]);
+        Assert.Equal(forced, await client.Transactions.GetStringAsync(key));
+    }
+
+    [Fact]
     public async Task Export_has_the_records_of_all_partitions_at_one_time()
     {
         var (keyspace, client) = await cluster.CreateKeyspaceAsync();

@@ -70,10 +70,13 @@ internal sealed class ImportExportCommands(CommonOptions common, KeyNotation key
         var flags = new ImportFlags(command, keys);
         command.Add(mode);
         command.Add(temporary);
+        var force = TableCommand.ForceWrites();
+        if (isTransactional)
+            command.Add(force);
         return common.WithClient(command, async (client, parsed, output, cancellation) =>
         {
             var path = parsed.GetRequiredValue(file);
-            var options = flags.Read(parsed, isTransactional);
+            var options = flags.Read(parsed, isTransactional) with { IsForced = parsed.GetValue(force) };
             var folder = parsed.GetValue(temporary) ?? Path.GetTempPath();
             await using var input = path == "-" ? Console.OpenStandardInput() : File.OpenRead(path);
             var isAuto = parsed.GetValue(mode) == "auto";

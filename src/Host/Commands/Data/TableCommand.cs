@@ -31,6 +31,10 @@ internal static class TableCommand
             Description = "Allow a range with only a part of a table, or of tables that refer to each other",
         };
 
+    /// <summary>Returns the option that overrides <see cref="StoredTable.DirectWriteError"/>.</summary>
+    public static Option<bool> ForceWrites() =>
+        new("--force") { Description = "Allow writes to the keys of tables and queues, which can break their indexes" };
+
     private static Command List()
     {
         var command = new Command(
@@ -50,13 +54,13 @@ internal static class TableCommand
             else
                 output.Table(["table", "state", "records", "region size", "migration", "indexes"], tables.Select(Row));
             foreach (var defect in tables.Select(summary => summary.Table.Defect).OfType<string>())
-                output.Message($"warning: {defect}");
+                output.Message($"warning: {StoredTable.Escape(defect)}");
         });
     }
 
     private static string[] Row(TableSummary summary) =>
         [
-            summary.Table.Name,
+            StoredTable.Escape(summary.Table.Name),
             summary.Table.State,
             summary.RecordsText,
             summary.RegionBytesText,
@@ -79,7 +83,7 @@ internal static class TableCommand
         json.WriteNumber("oldestForm", definition.OldestForm);
         json.WriteObjects("indexes", summary.Indexes, index =>
         {
-            json.WriteString("name", index.Key);
+            json.WriteString("name", StoredIndex.NameOf(index.Key));
             json.WriteString("state", TableSummary.StateOf(index.Value));
             json.WriteBoolean("unique", index.Value.IsUnique);
             json.WriteBoolean("covering", index.Value.IsCovering);
@@ -112,7 +116,10 @@ internal static class TableCommand
             var table = await StoredTable.FindAsync(snapshot, parsed.GetRequiredValue(name), cancellation)
                 ?? throw new CommandException(ExitCode.NotFound, $"no such table: {parsed.GetValue(name)}");
             if (table.Definition is not { Defect: null } definition)
-                throw new CommandException(ExitCode.Failed, $"{table.Defect}. 'tkv txn export' can read its keys");
+                throw new CommandException(
+                    ExitCode.Failed,
+                    $"{StoredTable.Escape(table.Defect!)}. 'tkv txn export' can read its keys"
+                );
             var records = new StoredRecords(snapshot, table.Name, definition);
             var pairs = records.ScanAsync(from: default, keysOnly: false, cancellation);
             var older = 0L;

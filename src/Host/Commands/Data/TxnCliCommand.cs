@@ -14,6 +14,7 @@ internal static class TxnCliCommand
     private static readonly CommonOptions _common = new();
     private static readonly KeyNotation _keys = new();
     private static readonly OtherKindHint _hint = new(isTransactional: true);
+    private static readonly Option<bool> _force = TableCommand.ForceWrites();
 
     public static Command Create()
     {
@@ -168,7 +169,10 @@ internal static class TxnCliCommand
                 + "it also ends the shell if the input is not a terminal. A transaction that is open at the end is "
                 + "rolled back, with exit status 1 if it has written anything.\n\n"
                 + "Example: tkv txn shell"
-        );
+        )
+        {
+            _force,
+        };
         return _common.WithClient(command, async (client, parsed, output, cancellation) =>
         {
             await using var session = Session(parsed, client.Transactions, output);
@@ -212,12 +216,18 @@ internal static class TxnCliCommand
             text => _keys.ParsePrefix(parsed, text),
             bytes => _keys.Format(parsed, bytes),
             operations
-        );
+        )
+        {
+            IsForced = parsed.GetValue(_force),
+        };
 
-    private static Command WithSession(Command command, Func<TxnSession, ParseResult, CancellationToken, Task> run) =>
-        _common.WithClient(command, async (client, parsed, output, cancellation) =>
+    private static Command WithSession(Command command, Func<TxnSession, ParseResult, CancellationToken, Task> run)
+    {
+        command.Add(_force);
+        return _common.WithClient(command, async (client, parsed, output, cancellation) =>
         {
             await using var session = Session(parsed, client.Transactions, output, TxnSession.Steps);
             await run(session, parsed, cancellation);
         });
+    }
 }

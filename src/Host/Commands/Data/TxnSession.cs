@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using TiKvActors.Client;
+using TiKvActors.Client.Tables;
 using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Terminal;
 
@@ -35,6 +36,9 @@ internal sealed partial class TxnSession(
     /// </summary>
     private ITransaction? _begun;
 
+    /// <summary>Whether the keys of tables may be written.</summary>
+    public bool IsForced { get; init; }
+
     public bool HasBegun => _begun is not null;
 
     /// <exception cref="CommandException">The operation doesn't exist.</exception>
@@ -57,10 +61,13 @@ internal sealed partial class TxnSession(
             ),
             ["put", var key, var value] => PutAsync(key, parse(value), cancellation),
             ["insert", var key, var value] => InTransactionAsync(
-                t => t.InsertAsync(parse(key), parse(value), cancellation),
+                t => t.InsertAsync(ParseWrittenKey(key), parse(value), cancellation),
                 cancellation
             ),
-            ["delete", var key] => InTransactionAsync(t => t.DeleteAsync(parse(key), cancellation), cancellation),
+            ["delete", var key] => InTransactionAsync(
+                t => t.DeleteAsync(ParseWrittenKey(key), cancellation),
+                cancellation
+            ),
             ["scan"] => ScanAsync(KeyRange.All, null, cancellation),
             ["scan", "--prefix", var prefix] => ScanAsync(parsePrefix(prefix), null, cancellation),
             ["scan", ..] when words.Any(UnknownOptions.LooksLikeOption) => throw new CommandException(
@@ -91,7 +98,7 @@ internal sealed partial class TxnSession(
 
     /// <exception cref="TikvException"/>
     public Task PutAsync(string key, byte[] value, CancellationToken cancellation) =>
-        InTransactionAsync(t => t.PutAsync(parse(key), value, cancellation), cancellation);
+        InTransactionAsync(t => t.PutAsync(ParseWrittenKey(key), value, cancellation), cancellation);
 
     /// <param name="options">Null for all keys of the range, with their values.</param>
     /// <returns>The number of keys that were printed.</returns>
@@ -157,6 +164,14 @@ internal sealed partial class TxnSession(
 
     private bool HasWritten => _begun is { IsOpen: true, PrimaryKey: not null };
 
+    private byte[] ParseWrittenKey(string word)
+    {
+        var key = parse(word);
+        if (!IsForced && StoredTable.DirectWriteError(key) is { } error)
+            throw new CommandException(ExitCode.Failed, error);
+        return key;
+    }
+
     private async Task RollBackAsync()
     {
         if (_begun is not null)
@@ -194,7 +209,9 @@ internal sealed partial class TxnSession(
         {
             await operation(_begun);
         }
-        catch (TikvException e) when (e is not InvalidRequestException)
+        catch (Exception e)
+            when (e is (TikvException and not InvalidRequestException) or CommandException { ExitCode: ExitCode.Failed }
+            )
         {
             // The remaining operations must not be committed as if they were the whole transaction.
             _begun.RollBack();

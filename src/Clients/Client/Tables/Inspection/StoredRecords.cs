@@ -9,12 +9,13 @@ namespace TiKvActors.Client.Tables;
 /// <summary>Reads the records of a table as they are stored, without its class and its migrations.</summary>
 internal sealed class StoredRecords(ISnapshot snapshot, string table, TableDefinition definition)
 {
-    /// <summary>A scan reads at most this many keys of a partition's indexes before it skips to the records.</summary>
+    /// <summary>A scan reads at most this many keys of a partition's other sections before it skips them.</summary>
     private const int BatchKeys = 128;
 
     private static readonly JsonDocumentOptions _json = new() { MaxDepth = 1000 };
 
-    public TableSection Section { get; } = new TableKeys(table, definition.IsPartitioned).Records;
+    /// <summary>What a scan looks for: the records, unless it is set to the entries of an index.</summary>
+    public TableSection Section { get; init; } = new TableKeys(table, definition.IsPartitioned).Records;
 
     /// <returns>Null if the value is not a JSON object.</returns>
     public static JsonElement? TryParse(byte[] value)
@@ -34,7 +35,7 @@ internal sealed class StoredRecords(ISnapshot snapshot, string table, TableDefin
     public bool HasOlderForm(byte[] value) => RecordCodec.Unmark(value).Form < definition.Migration;
 
     /// <summary>
-    /// Returns the records in key order, among the other keys that were read, so that callers can limit their work.
+    /// Returns the section's pairs in key order, among the other keys that were read, so that callers can limit their work.
     /// <see cref="Section"/> tells them apart.
     /// </summary>
     /// <param name="from">The first key. Empty: the table's.</param>
@@ -61,14 +62,16 @@ internal sealed class StoredRecords(ISnapshot snapshot, string table, TableDefin
         }
     }
 
-    /// <summary>Skips the sections of a key's partition that precede its records.</summary>
+    /// <summary>Skips the other sections of a key's partition.</summary>
     private KeyRange RestAfter(KeyRange range, byte[] key)
     {
-        if (TupleEncoding.TryReadParts(key) is [_, var partition, ..])
+        if (TupleEncoding.TryReadParts(key) is [var name, var partition, ..])
         {
-            TikvBytes records = Section.KeyOf(new List<object?> { partition });
-            if (records.Span.SequenceCompareTo(key) > 0)
-                return range with { Start = records };
+            TikvBytes section = Section.KeyOf(new List<object?> { partition });
+            if (section.Span.SequenceCompareTo(key) > 0)
+                return range with { Start = section };
+            if (!key.AsSpan().StartsWith(section.Span))
+                return range with { Start = KeyRange.Prefix(TupleKey.FromParts([name, partition])).End };
         }
 
         return ContinuationToken.RestAfter(range, key);

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using System.Text;
 using TiKvActors.Client.Reads;
 using TiKvActors.Protocol.Keys;
 
@@ -42,6 +43,16 @@ internal sealed record StoredTable(string Name, TableDefinition? Definition, str
         return null;
     }
 
+    /// <summary>Escapes a name, or a message that has one, so that it cannot control a terminal.</summary>
+    public static string Escape(string text) => KeyText.Escape(Encoding.UTF8.GetBytes(text));
+
+    /// <summary>Returns why tools change a key only if they are forced; null if it belongs to no table.</summary>
+    public static string? DirectWriteError(ReadOnlySpan<byte> key) =>
+        NameOf(key) is { } name
+            ? $"the key belongs to table {Escape(name)}, whose indexes and references a direct write can break. "
+                + "Change it through the table in a program, or force it (tkv: --force) and then verify the indexes"
+            : null;
+
     public static FirstPairReader ReaderOf(IKeyReader reader) =>
         async (range, cancellation) =>
         {
@@ -77,7 +88,8 @@ internal sealed record StoredTable(string Name, TableDefinition? Definition, str
             ? Parse(name, first)
             : null;
 
-    private static StoredTable Parse(string name, Pair first)
+    /// <param name="first">The first pair of the table, which should be its definition.</param>
+    public static StoredTable Parse(string name, Pair first)
     {
         try
         {

@@ -42,7 +42,8 @@ internal static class TableRangeCheck
 
         InvalidRequestException Refusal(string problem) =>
             new(
-                $"{subject} has {problem}. {widen}, or force it (tkv: --force) and then verify the indexes. "
+                $"{subject} has {StoredTable.Escape(problem)}. {widen}, "
+                    + "or force it (tkv: --force) and then verify the indexes. "
                     + "To delete records, call a table's ClearAsync or DeletePartitionAsync, or TikvTables.DropAsync"
             );
     }

@@ -39,9 +39,10 @@ internal sealed record TableSummary(StoredTable Table, long? Records, bool HasMo
         : "being dropped";
 
     /// <summary>Returns, for example, "email (unique, building)".</summary>
-    public static string Describe(string name, IndexDefinition index) =>
-        $"{name} ({(index.IsUnique ? "unique, " : "")}{(index.IsCovering ? "covering, " : "")}"
-        + $"{(index.Parent is null ? "" : $"refers to {index.Parent}, ")}"
+    public static string Describe(string storedName, IndexDefinition index) =>
+        $"{StoredTable.Escape(StoredIndex.NameOf(storedName))} "
+        + $"({(index.IsUnique ? "unique, " : "")}{(index.IsCovering ? "covering, " : "")}"
+        + $"{(index.Parent is null ? "" : $"refers to {StoredTable.Escape(index.Parent)}, ")}"
         + $"{StateOf(index)})";
 
     /// <summary>Describes the tables of a client's keyspace. The time doesn't grow with their sizes.</summary>
