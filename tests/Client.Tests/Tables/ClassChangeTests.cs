@@ -342,22 +342,6 @@ public sealed class ClassChangeTests : TableTestBase
         });
 
     [Fact]
-    public void Build_refuses_a_member_that_gets_a_new_value_at_each_read() =>
-        Time.Run(async () =>
-        {
-            await PutAsync(_accounts, new(7, 1), new(8, 5));
-            var unstable = new TikvTable<Stamped, int>("account", a => a.Id).Index("stamp", a => a.Stamp);
-            var error = await Assert.ThrowsAsync<InvalidOperationException>(() => unstable.BuildAsync(Client));
-            Assert.Contains("a migration's Add", error.Message);
-
-            var table = new TikvTable<Stamped, int>("account", a => a.Id);
-            var byStamp = table.Index("stamp", a => a.Stamp);
-            table.Migration(1).Add("stamp", _ => Guid.Empty);
-            await table.MigrateAsync(Client);
-            Assert.Equal(2, await byStamp.ScanAsync(Client, new(Guid.Empty)).CountAsync());
-        });
-
-    [Fact]
     public void Table_of_a_preview_is_refused_and_can_be_dropped() =>
         Time.Run(async () =>
         {
@@ -378,11 +362,6 @@ public sealed class ClassChangeTests : TableTestBase
     private sealed record Strict(int Id, long Balance)
     {
         public required string Currency { get; init; }
-    }
-
-    private sealed record Stamped(int Id, long Balance)
-    {
-        public Guid Stamp { get; init; } = Guid.NewGuid();
     }
 
     private sealed record Box<T>(int Id, T Value);

@@ -18,7 +18,7 @@ internal sealed class EntityContracts(IJsonTypeInfoResolver inner) : IJsonTypeIn
     public JsonTypeInfo? GetTypeInfo(Type type, JsonSerializerOptions options)
     {
         var contract = inner.GetTypeInfo(type, options);
-        if (contract is not { Kind: JsonTypeInfoKind.Object })
+        if (contract is not { Kind: JsonTypeInfoKind.Object } || TypeFields.IsOption(type))
             return contract;
         if (TypeFields.IsSystem(type))
         {
@@ -140,6 +140,8 @@ internal sealed class EntityContracts(IJsonTypeInfoResolver inner) : IJsonTypeIn
         if (contract.Kind == JsonTypeInfoKind.None || contract.PolymorphismOptions is not null)
             return true;
         var type = contract.Type;
+        if (TypeFields.IsOption(type))
+            return CanRead(inner.GetTypeInfo(contract.ElementType!, contract.Options));
         var isCreatable = contract.CreateObject is not null || contract.ConstructorAttributeProvider is not null;
         if (contract.ElementType is { } element)
         {

@@ -62,6 +62,8 @@ internal sealed class RoundTripCheck(JsonSerializerOptions options)
     {
         if (ReferenceEquals(value, copy))
             return null;
+        if (declared is { Kind: JsonTypeInfoKind.Object } && TypeFields.IsOption(declared.Type))
+            return Compare(TypeFields.ValueOf(value), TypeFields.ValueOf(copy), ContractOf(declared.ElementType!));
         if (declared is { Kind: JsonTypeInfoKind.None } && declared.Type != typeof(object))
         {
             var isChanged = value is IComparable or null && !Equals(value, copy);

@@ -29,6 +29,14 @@ internal static class TypeFields
         return isMutable && (property.ObjectCreationHandling ?? handling) == JsonObjectCreationHandling.Populate;
     }
 
+    /// <summary>Returns whether a type is an option of F#. Its JSON is that of its value, or null.</summary>
+    public static bool IsOption(Type type) =>
+        type is { Namespace: "Microsoft.FSharp.Core", Name: "FSharpOption`1" or "FSharpValueOption`1" };
+
+    /// <summary>Returns the value of an option; null if it has none.</summary>
+    public static object? ValueOf(object? option) =>
+        option?.GetType().GetFields(Declared).Single(field => field.Name is "value" or "item").GetValue(option);
+
     /// <summary>Returns the contract of a type, or of the type that it makes nullable.</summary>
     public static JsonTypeInfo ContractOf(Type type, JsonSerializerOptions options)
     {

@@ -19,11 +19,19 @@ internal sealed class Compatibility
     /// <summary>Those of them that find nothing to change: they are misspelled, or a release was skipped.</summary>
     private readonly List<MigrationStep> _idleSteps = [];
 
+    /// <summary>
+    /// The pending steps that add a member which is stored like any other. The active form lacks the other added
+    /// members, because a stored copy of a computed value would go stale when an older program changes the record.
+    /// </summary>
+    private readonly HashSet<MigrationStep> _storedAdditions = [];
+
     /// <summary>Null unless the class lacks stored members.</summary>
     private readonly UnknownMembers? _unknown;
 
-    /// <summary>The program's shape in the active form.</summary>
-    private readonly RecordShape? _written;
+    /// <summary>Compares the stored shape with the program's in the active form.</summary>
+    private readonly ShapeDifference? _difference;
+
+    private readonly OlderProgram? _older;
 
     public Compatibility(TableSchema table, TableDefinition definition, ITikvSerializer serializer)
     {
@@ -40,17 +48,20 @@ internal sealed class Compatibility
         ReadError = Migrate(MigratedShape) ?? CheckShape(MigratedShape);
         if (ReadError is not null)
             return;
-        _written = _own.Copy();
-        PendingError = Revert(_written) ?? CheckIndexes(stored);
+        var written = _own.Copy();
+        PendingError = Revert(written) ?? CheckIndexes(stored);
         if (PendingError is not null)
             return;
 
-        var difference = new ShapeDifference(stored, _written);
-        NewMembers = difference.Added;
-        var missing = difference.Missing.FindAll(path => !RecordShape.IsEnumValue(path));
+        _difference = new ShapeDifference(stored, written);
+        _older = new OlderProgram(stored, written);
+        NewMembers = _difference.Added;
+        var missing = _difference.Missing.FindAll(path =>
+            !RecordShape.IsEnumValue(path) && !RecordShape.IsDetail(path)
+        );
         if (missing.Count > 0)
             _unknown = new UnknownMembers(missing, stored);
-        MustWait = definition.NewMembers.Exists(_written.Has);
+        MustWait = definition.NewMembers.Exists(path => written.Overlaps(path) && !RecordShape.IsDetail(path));
     }
 
     /// <summary>Why the program cannot use the table at all; null if it can.</summary>
@@ -77,6 +88,8 @@ internal sealed class Compatibility
 
     public TableDefinition Definition => _definition;
 
+    private bool RemovesMembers => _pending.Exists(step => step.Kind == StepKind.Remove);
+
     /// <exception cref="TableDefinitionException">The program would misread the records.</exception>
     public void CheckReader()
     {
@@ -99,10 +112,11 @@ internal sealed class Compatibility
     public RecordShape Extend(ulong timestamp)
     {
         var shape = _definition.Shape?.Copy() ?? new RecordShape();
+        shape.CopyFrom(_difference!.Stored, "", "");
         foreach (var path in NewMembers)
         {
-            shape.CopyFrom(_written!, path, path);
-            if (path.Length > 0 && !RecordShape.IsVariant(path))
+            shape.CopyFrom(_difference.Own, path, path);
+            if (RecordShape.IsMember(path))
                 shape.AddedAt[path] = timestamp;
         }
 
@@ -117,23 +131,79 @@ internal sealed class Compatibility
     {
         if (_own is null)
             return row.Value;
-        var codec = _table.Codec;
         // The migration may have become active since the definition was read.
         var form = Math.Max(_definition.Migration, old is null ? 0 : RecordCodec.Unmark(old.Value).Form);
-        var json = codec.Downgrade(row.Value, form, _serializer);
-        if (_unknown is null || old is null)
-            return RecordCodec.Mark(form, json);
+        if (form == _table.Codec.Newest)
+            return RecordCodec.Mark(form, ToForm(row, old, form));
+        Exception? failure = null;
+        try
+        {
+            var json = ToForm(row, old, form);
+            if (ComesBack(row, json, form))
+                return RecordCodec.Mark(form, json);
+        }
+        catch (Exception e) when (e is not (TableDefinitionException or OutOfMemoryException))
+        {
+            failure = e;
+        }
 
-        var stored = JsonNode.Parse(codec.Upgrade(old.Value, form, _serializer));
-        var known = JsonNode.Parse(codec.Downgrade(_table.Serialize(old.Record, _serializer), form, _serializer));
+        var cause = failure is null ? "" : $" ({failure.GetBaseException().Message})";
+        throw new TableDefinitionException(
+            $"the older form of table {_table.Name} cannot hold record {row.Key}: older programs would misread it, or "
+                + $"the migration would not get its values back{cause}. Call the table's MigrateAsync first",
+            failure
+        );
+    }
+
+    /// <summary>Returns a record's JSON in a form, with the members of the old record that the class lacks.</summary>
+    private byte[] ToForm(Row row, Row? old, int form)
+    {
+        var json = Downgrade(row.Value, form);
+        if (_unknown is null || old is null)
+            return json;
+
+        var stored = JsonNode.Parse(_table.Codec.Upgrade(old.Value, form, _serializer));
+        var known = JsonNode.Parse(Downgrade(_table.Serialize(old.Record, _serializer), form));
         var next = JsonNode.Parse(json);
         if (_unknown.CarryOver(stored, known, next) is { } path)
             throw new TableDefinitionException(
                 $"this program cannot change {path} in record {row.Key} of table {_table.Name}, because that has "
-                    + "members which its class lacks, and they would be lost. Use a version that has them, or discard "
-                    + "them with a migration's Remove"
+                    + "members which its class lacks, and they would be lost: "
+                    + (RemovesMembers ? "call the table's MigrateAsync first" : "deploy a release that has them")
             );
-        return RecordCodec.Mark(form, RecordCodec.ToUtf8(next));
+        return RecordCodec.ToUtf8(next);
+    }
+
+    private byte[] Downgrade(byte[] json, int form) =>
+        form == _table.Codec.Newest
+            ? json
+            : RecordCodec.Apply(InversesOf(_table.Codec.StepsBetween(form, _table.Codec.Newest)), json, _serializer);
+
+    private IEnumerable<MigrationStep> InversesOf(IEnumerable<MigrationStep> steps) =>
+        steps
+            .Reverse()
+            .Where(step => !_storedAdditions.Contains(step))
+            .Select(step => step.Inverse)
+            .OfType<MigrationStep>();
+
+    /// <summary>Returns whether JSON is read as a record, even after an older program rewrites it.</summary>
+    private bool ComesBack(Row row, byte[] json, int form)
+    {
+        var rewritten = JsonNode.Parse(json);
+        if (!_older!.Rewrite(rewritten))
+            return false;
+        var marked = RecordCodec.Mark(form, RecordCodec.ToUtf8(rewritten));
+        var expected = JsonNode.Parse(row.Value);
+        if (
+            JsonNode.DeepEquals(
+                expected,
+                JsonNode.Parse(_table.Codec.Upgrade(marked, _table.Codec.Newest, _serializer))
+            )
+        )
+            return true;
+        // The JSON may differ in members that the class doesn't read.
+        var copy = _table.Read(row.Key, marked, _serializer).Record;
+        return JsonNode.DeepEquals(expected, JsonNode.Parse(_table.Serialize(copy, _serializer)));
     }
 
     private string? CheckKey()
@@ -171,14 +241,18 @@ internal sealed class Compatibility
         foreach (var step in _pending)
         {
             var subject = $"the step {step} of table {_table.Name}";
-            if (shape.FindRecursionAround(step.Path) is { } outer)
-                return $"{subject} would miss the deeper levels of a recursive type: convert \"{outer}\" as a whole";
-            if (step.Kind == StepKind.Rename && shape.Has(step.Path) && shape.Has(step.NewPath))
-                return $"{subject} would overwrite a stored member: put .Remove(\"{step.NewPath}\") before it";
+            if (shape.FindIndivisibleAround(step.Path) is { } outer)
+                return $"{subject} would miss the deeper levels of a recursive type or an option: "
+                    + $"convert \"{outer}\" as a whole";
+            if (step.Kind == StepKind.Rename && shape.Overlaps(step.Path) && shape.Overlaps(step.NewPath))
+                return $"{subject} would overwrite a stored member: rename \"{step.NewPath}\" before it, "
+                    + "or use Add, which fills only the records that lack it";
             if (step.Function is not null && IsMisspelled(step.Path, shape))
                 return $"{subject} names no member: use the names that the JSON has, in its case";
-            if (step.Kind is StepKind.Rename or StepKind.Remove && !shape.Has(step.Path))
+            if (step.Kind is StepKind.Rename or StepKind.Remove && !shape.Overlaps(step.Path))
                 _idleSteps.Add(step);
+            if (step.Kind == StepKind.Add && (shape.Overlaps(step.Path) || !step.IsComputed!.Value))
+                _storedAdditions.Add(step);
             step.Apply(shape);
         }
 
@@ -191,8 +265,8 @@ internal sealed class Compatibility
             step.Function is null && path.StartsWith(step.Path, StringComparison.Ordinal)
         );
         return !isMoved
-            && !shape.Has(path)
-            && !_own!.Has(path)
+            && !shape.Overlaps(path)
+            && !_own!.Overlaps(path)
             && shape.KindOf(RecordShape.ParentOf(path)) != RecordShape.Opaque;
     }
 
@@ -202,13 +276,13 @@ internal sealed class Compatibility
         if (conflicts.Count == 0)
             return null;
         var number = Math.Max(_definition.Migration + 1, _table.Codec.Newest);
+        var steps = string.Concat(conflicts.Select(conflict => conflict.Step).Distinct());
         return $"class {_table.RecordType.Name} doesn't match the records of table {_table.Name}:"
             + string.Concat(conflicts.Select(conflict => $"\n  {conflict.Reason}"))
             + string.Concat(_idleSteps.Select(step => $"\n  the step {step} names no stored member: check its case"))
             + "\nIf it is another kind of record, give it a table of its own. Otherwise declare how the records change:"
-            + $"\n  table.Migration({number}){string.Concat(conflicts.Select(conflict => conflict.Step).Distinct())}"
-            + "\nCheck that line: Rename keeps a member's values, and Remove discards them. "
-            + "Once all programs have it, call the table's MigrateAsync.";
+            + $"\n  table.Migration({number}){steps}"
+            + "\nCheck that line, because it is a guess. Once all programs have it, call the table's MigrateAsync.";
     }
 
     /// <returns>Why the program cannot write the active form; null if the shape now has that form.</returns>
@@ -218,9 +292,12 @@ internal sealed class Compatibility
         {
             if (step is { Kind: StepKind.Convert, Back: null })
                 return $"the step {step} has no function that converts back";
-            if (step.Kind is StepKind.Rename or StepKind.Remove && shape.Has(step.Path))
+            if (step.Kind is StepKind.Rename or StepKind.Remove && shape.Overlaps(step.Path))
                 return $"\"{step.Path}\" has another meaning than for older programs";
-            step.Inverse?.Apply(shape);
+            if (!_storedAdditions.Contains(step))
+                step.Inverse?.Apply(shape);
+            else if (step.IsComputed!.Value && RemovesMembers)
+                return $"some programs store \"{step.Path}\", and it may come from a removed member";
         }
 
         return null;

@@ -23,17 +23,20 @@ internal sealed record MigrationStep(StepKind Kind, string Path)
     /// <summary>Reverses the function of a conversion; null if the application has given none.</summary>
     public Func<JsonNode?, ITikvSerializer, JsonNode?>? Back { get; init; }
 
+    /// <summary>Tells whether the function of an added member reads its argument; null for other steps.</summary>
+    public Lazy<bool>? IsComputed { get; init; }
+
     public string NewPath => RecordShape.Join(RecordShape.ParentOf(Path), NewName);
 
     /// <summary>
-    /// The step that gives a record its older form; null if none is needed. Older programs keep an added member, and
-    /// this one keeps a removed member.
+    /// The step that gives a record its older form; null for a removed member, which only the old record can supply.
     /// </summary>
     public MigrationStep? Inverse =>
         Kind switch
         {
             StepKind.Rename => new(Kind, NewPath) { NewName = RecordShape.NameOf(Path) },
             StepKind.Convert => this with { Function = Back },
+            StepKind.Add => new(StepKind.Remove, Path),
             _ => null,
         };
 
@@ -42,22 +45,27 @@ internal sealed record MigrationStep(StepKind Kind, string Path)
 
     public void Apply(RecordShape shape)
     {
-        switch (Kind)
+        shape.Separate(Path);
+        if (Kind == StepKind.Add)
+            shape.Members.TryAdd(Path, RecordShape.Opaque);
+        foreach (var path in shape.Find(Path))
         {
-            case StepKind.Rename:
-                shape.CopyFrom(shape, Path, NewPath);
-                shape.Remove(Path);
-                break;
-            case StepKind.Add:
-                shape.Members.TryAdd(Path, RecordShape.Opaque);
-                shape.AddedAt.Remove(Path);
-                break;
-            case StepKind.Remove:
-                shape.Remove(Path);
-                break;
-            case StepKind.Convert when shape.Has(Path):
-                shape.MakeOpaque(Path);
-                break;
+            switch (Kind)
+            {
+                case StepKind.Rename:
+                    shape.CopyFrom(shape, path, RecordShape.Join(RecordShape.ParentOf(path), NewName));
+                    shape.Remove(path);
+                    break;
+                case StepKind.Add:
+                    shape.AddedAt.Remove(path);
+                    break;
+                case StepKind.Remove:
+                    shape.Remove(path);
+                    break;
+                case StepKind.Convert:
+                    shape.MakeOpaque(path);
+                    break;
+            }
         }
     }
 
@@ -69,7 +77,7 @@ internal sealed record MigrationStep(StepKind Kind, string Path)
     }
 
     /// <summary>Returns whether an object is of the derived type that a segment such as [$type=dog] names.</summary>
-    private static bool IsOfType(JsonObject node, string segment)
+    public static bool IsOfType(JsonObject node, string segment)
     {
         var parts = Array.ConvertAll(segment[1..^1].Split('=', 2), RecordShape.Unescape);
         return parts is [var discriminator, var type] && $"{node[discriminator]}" == type;
@@ -82,13 +90,18 @@ internal sealed record MigrationStep(StepKind Kind, string Path)
             case (_, []) when Kind == StepKind.Convert:
                 return Function!(node, serializer);
             case (JsonValue value, []) when Kind == StepKind.Rename && RecordShape.IsEnumValue(Path):
-                var isRenamed = value.TryGetValue(out string? text) && $"={text}" == RecordShape.JsonNameOf(Path);
-                return isRenamed ? JsonValue.Create(RecordShape.Unescape(NewName[1..])) : value;
+                return value.TryGetValue(out string? text) ? RenameValue(text) : value;
             case (JsonObject owner, []):
                 Change(owner, serializer);
                 break;
             case (JsonObject owner, [['[', ..] type, .. var rest]):
                 return IsOfType(owner, type) ? Visit(owner, rest, serializer) : owner;
+            case (JsonObject entries, [RecordShape.Key, .. var rest]):
+                var before = entries.ToList();
+                entries.Clear();
+                foreach (var (key, value) in before)
+                    entries.Add($"{Visit(key, rest, serializer)}", value);
+                break;
             case (JsonArray items, ["*", .. var rest]):
                 for (var i = 0; i < items.Count; i++)
                 {
@@ -106,6 +119,14 @@ internal sealed record MigrationStep(StepKind Kind, string Path)
         }
 
         return node;
+    }
+
+    /// <param name="text">One name, or those of several flags.</param>
+    private string RenameValue(string text)
+    {
+        var old = RecordShape.JsonNameOf(Path)[1..];
+        var names = text == old ? [text] : text.Split(", ");
+        return string.Join(", ", names.Select(name => name == old ? RecordShape.Unescape(NewName[1..]) : name));
     }
 
     private void Change(JsonObject owner, ITikvSerializer serializer)

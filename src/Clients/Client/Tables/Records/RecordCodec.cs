@@ -1,5 +1,6 @@
 using System.Buffers.Text;
 using System.Text;
+using System.Text.Json;
 using System.Text.Json.Nodes;
 
 namespace TiKvActors.Client.Tables;
@@ -72,33 +73,27 @@ internal sealed class RecordCodec(string table)
         return stored == form ? json : Apply(StepsBetween(stored, form), json, serializer);
     }
 
-    /// <summary>Returns JSON of the newest form in an older one.</summary>
-    /// <exception cref="TableDefinitionException">The older form cannot hold the record.</exception>
-    public byte[] Downgrade(byte[] json, int form, ITikvSerializer serializer)
+    /// <summary>Returns what to do about a stored value that the class cannot read.</summary>
+    public static string AdviceFor(byte[] value, ITikvSerializer serializer) =>
+        serializer is JsonTikvSerializer && !IsJson(value)
+            ? "It is not JSON: restore it, or delete this exception's Key as a plain key, and call VerifyAsync with "
+                + "repair on each index"
+            : "If a newer release has written it, with a derived type or a value that this class lacks, deploy that "
+                + "release. Otherwise correct the class, its key function or a migration";
+
+    public static byte[] Apply(IEnumerable<MigrationStep> steps, byte[] json, ITikvSerializer serializer) =>
+        ToUtf8(steps.Aggregate(JsonNode.Parse(json), (record, step) => step.Apply(record, serializer)));
+
+    private static bool IsJson(byte[] value)
     {
-        if (form == Newest)
-            return json;
-        var steps = StepsBetween(form, Newest);
-        Exception? failure = null;
         try
         {
-            var inverses = steps.Select(step => step.Inverse).OfType<MigrationStep>().Reverse();
-            var older = Apply(inverses, json, serializer);
-            if (JsonNode.DeepEquals(JsonNode.Parse(json), JsonNode.Parse(Apply(steps, older, serializer))))
-                return older;
+            JsonDocument.Parse(value, new() { MaxDepth = int.MaxValue }).Dispose();
+            return true;
         }
-        catch (Exception e) when (e is not OutOfMemoryException)
+        catch (JsonException)
         {
-            failure = e;
+            return false;
         }
-
-        throw new TableDefinitionException(
-            $"the older form of table {table} cannot hold this record, because a conversion doesn't get its value "
-                + $"back{(failure is null ? "" : $" ({failure.Message})")}: call the table's MigrateAsync first",
-            failure
-        );
     }
-
-    private static byte[] Apply(IEnumerable<MigrationStep> steps, byte[] json, ITikvSerializer serializer) =>
-        ToUtf8(steps.Aggregate(JsonNode.Parse(json), (record, step) => step.Apply(record, serializer)));
 }

@@ -1,6 +1,6 @@
 namespace TiKvActors.Client.Tables;
 
-/// <param name="Step">The C# code of the migration's step that would resolve the conflict.</param>
+/// <param name="Step">The C# code of a step that would resolve the conflict. It is never a Remove.</param>
 internal sealed record ShapeConflict(string Path, string Reason, string Step);
 
 /// <summary>
@@ -8,16 +8,23 @@ internal sealed record ShapeConflict(string Path, string Reason, string Step);
 /// </summary>
 internal sealed class ShapeDifference
 {
-    private readonly RecordShape _stored;
-    private readonly RecordShape _own;
+    private readonly List<(string Path, Lazy<bool> Varies)> _defaults;
 
     public ShapeDifference(RecordShape stored, RecordShape own)
     {
-        _stored = stored;
-        _own = own;
-        Added = [.. own.Members.Keys.Where(path => !stored.Has(path) && HasSameParent(path))];
-        Missing = [.. stored.Members.Keys.Where(path => !own.Has(path) && HasSameParent(path))];
+        _defaults = own.Defaults;
+        Stored = stored.Copy();
+        Own = own.Copy();
+        AlignDerivedTypes();
+        Added = [.. Own.Members.Keys.Where(path => !Stored.Has(path) && HasSameParent(path))];
+        Missing = [.. Stored.Members.Keys.Where(path => !Own.Has(path) && HasSameParent(path))];
     }
+
+    /// <summary>The stored shape. Members that have moved from or to a base type are in its derived types.</summary>
+    public RecordShape Stored { get; }
+
+    /// <summary>The shape of the class, with such members in the same places.</summary>
+    public RecordShape Own { get; }
 
     /// <summary>The paths that only the class has.</summary>
     public List<string> Added { get; }
@@ -32,7 +39,7 @@ internal sealed class ShapeDifference
     public List<ShapeConflict> FindConflicts()
     {
         var conflicts = FindChangedKinds().Concat(FindReplacedVariants()).Concat(FindReplacedMembers());
-        return [.. conflicts.Select(AvoidRecursion)];
+        return [.. conflicts.Select(Widen)];
     }
 
     private static string Quote(string path) => $"\"{path}\"";
@@ -47,33 +54,65 @@ internal sealed class ShapeDifference
             _ => kind,
         };
 
-    private static ShapeConflict Rename(string path, string newPath) =>
-        new(
+    private static ShapeConflict Add(string path, string reason) =>
+        new(path, $"{Quote(path)} {reason}, but older records lack it", $".Add({Quote(path)}, _ => …)");
+
+    /// <summary>Returns whether two members are in one object, or in a type and one that derives from it.</summary>
+    private static bool AreSiblings(string path, string other) =>
+        RecordShape.ParentOf(path) == RecordShape.ParentOf(other)
+        || RecordShape.ParentOf(RecordShape.InBase(path)) == RecordShape.ParentOf(other)
+        || RecordShape.ParentOf(path) == RecordShape.ParentOf(RecordShape.InBase(other));
+
+    private void AlignDerivedTypes()
+    {
+        var inDerivedTypes = Stored
+            .Members.Keys.Union(Own.Members.Keys)
+            .Where(path => RecordShape.InBase(path) != path);
+        foreach (var path in inDerivedTypes.Select(RecordShape.InBase).Distinct().ToList())
+        {
+            if (!Stored.Has(path) && !Own.Has(path))
+                continue;
+            Stored.CopyToDerivedTypes(path);
+            Own.CopyToDerivedTypes(path);
+            if (!Own.Has(RecordShape.ParentOf(path), RecordShape.Abstract))
+                continue;
+            Stored.Remove(path);
+            Own.Remove(path);
+        }
+    }
+
+    private ShapeConflict Rename(string path, string newPath)
+    {
+        var isNowInBase = RecordShape.InBase(newPath) == newPath && !Own.Overlaps(RecordShape.InBase(path));
+        return new(
             path,
             $"{Quote(path)} is stored, but the class has {Quote(newPath)} instead",
-            $".Rename({Quote(path)}, {Quote(RecordShape.NameOf(newPath))})"
+            $".Rename({Quote(isNowInBase ? RecordShape.InBase(path) : path)}, {Quote(RecordShape.NameOf(newPath))})"
         );
+    }
 
     private ShapeConflict Convert(string path, string reason)
     {
-        var member = RecordShape.IsVariant(path) ? RecordShape.ParentOf(path) : path;
-        var types = $"{TypeOf(_stored.KindOf(member))}, {TypeOf(_own.KindOf(member))}";
-        return new(member, reason, $".Convert<{types}>({Quote(member)}, old => …, back: now => …)");
+        if (RecordShape.IsVariant(path) || RecordShape.NameOf(path) == RecordShape.As)
+            return Convert(RecordShape.ParentOf(path), reason);
+        var isKey = RecordShape.NameOf(path) == RecordShape.Key;
+        var types = isKey ? "string, string" : $"{TypeOf(Stored.KindOf(path))}, {TypeOf(Own.KindOf(path))}";
+        return new(path, reason, $".Convert<{types}>({Quote(path)}, old => …, back: now => …)");
     }
 
-    /// <summary>
-    /// A path names only the first level of a recursive type, so that has to be converted as a whole.
-    /// </summary>
-    private ShapeConflict AvoidRecursion(ShapeConflict conflict) =>
-        _stored.FindRecursionAround(conflict.Path) is { } outer ? Convert(outer, conflict.Reason) : conflict;
+    /// <summary>Converts as a whole what no path can reach into, such as a recursive type.</summary>
+    private ShapeConflict Widen(ShapeConflict conflict) =>
+        Stored.FindIndivisibleAround(conflict.Path) is { } outer ? Convert(outer, conflict.Reason) : conflict;
 
     private IEnumerable<ShapeConflict> FindChangedKinds()
     {
-        foreach (var (path, kind) in _own.Members.Where(member => HasSameParent(member.Key)))
+        foreach (var (path, kind) in Own.Members.Where(member => HasSameParent(member.Key)))
         {
-            var stored = _stored.KindOf(path) ?? kind;
-            if (stored != kind && stored != RecordShape.Opaque && kind != RecordShape.Opaque)
-                yield return Convert(path, $"{Quote(path)} is stored as {stored}, but is now {kind}");
+            var stored = Stored.KindOf(path) ?? kind;
+            var isNameOfKey = RecordShape.IsEnumValue(path) && RecordShape.IsDetail(path);
+            var subject = RecordShape.NameOf(path) == RecordShape.As ? RecordShape.ParentOf(path) : path;
+            if (stored != kind && stored != RecordShape.Opaque && kind != RecordShape.Opaque && !isNameOfKey)
+                yield return Convert(path, $"{Quote(subject)} is stored as {stored}, but is now {kind}");
         }
     }
 
@@ -85,52 +124,86 @@ internal sealed class ShapeDifference
             var added = Added.FindAll(other => RecordShape.IsVariant(other) && RecordShape.ParentOf(other) == member);
             if (RecordShape.IsEnumValue(path) && added.Find(other => IsRename(path, other)) is { } successor)
                 yield return Rename(path, successor);
-            else if (added.Count > 0 && _stored.KindOf(member) != RecordShape.Enum)
+            else if (added.Count > 0 && Stored.KindOf(member) != RecordShape.Enum)
                 yield return Convert(path, $"{Quote(path)} is stored, but the class has {Quote(added[0])} instead");
             else if (IsRenumbered(member))
-                yield return Convert(
-                    path,
-                    $"{Quote(path)} is stored as {_stored.KindOf(path)}, but the class lacks it"
-                );
+                yield return Convert(path, $"{Quote(path)} is stored as {Stored.KindOf(path)}, but the class lacks it");
         }
     }
 
     private IEnumerable<ShapeConflict> FindReplacedMembers()
     {
-        var added = Added.FindAll(path => !RecordShape.IsVariant(path));
-        foreach (var path in added.Count == 0 ? [] : Missing.FindAll(path => !RecordShape.IsVariant(path)))
+        var added = Added.FindAll(RecordShape.IsMember);
+        var unmatched = added.ToList();
+        var missing = Missing.FindAll(path => added.Count > 0 && RecordShape.IsMember(path) && !Own.Overlaps(path));
+        var replaced = new List<string>();
+        foreach (var path in missing)
         {
-            if (added.Find(other => IsRename(path, other)) is not { } successor)
+            // A member of a base type can succeed one of each derived type.
+            var inherited = added.Where(other => RecordShape.ParentOf(other) != RecordShape.ParentOf(path));
+            if (unmatched.Concat(inherited).FirstOrDefault(other => IsRename(path, other)) is not { } successor)
             {
-                yield return new(path, $"{Quote(path)} is stored, but the class lacks it", $".Remove({Quote(path)})");
+                replaced.Add(path);
                 continue;
             }
 
-            added.Remove(successor);
+            unmatched.Remove(successor);
             yield return Rename(path, successor);
         }
 
-        foreach (var path in _own.Required.Where(path => added.Contains(path) || _stored.AddedAt.ContainsKey(path)))
-            yield return new(
+        foreach (var path in replaced)
+            yield return Explain(path, unmatched);
+
+        var absent = Own.Members.Keys.Where(path => unmatched.Contains(path) || Stored.AddedAt.ContainsKey(path));
+        foreach (var path in absent)
+        {
+            if (Own.Has(path, RecordShape.Required))
+                yield return Add(path, "is required");
+            else if (_defaults.Exists(member => RecordShape.Covers(member.Path, path) && member.Varies.Value))
+                yield return Add(path, "has a default that differs at each read");
+        }
+    }
+
+    /// <summary>Only the developer knows whether a member that the class lacks is still needed.</summary>
+    private ShapeConflict Explain(string path, List<string> added)
+    {
+        var reason = $"{Quote(path)} is stored, but the class lacks it";
+        var moved = added
+            .SelectMany(Own.PathsWithin)
+            .FirstOrDefault(other => RecordShape.NameOf(other) == RecordShape.NameOf(path));
+        if (moved is null)
+            return new(
                 path,
-                $"{Quote(path)} is required, but older records lack it",
-                $".Add({Quote(path)}, _ => …)"
+                $"{reason}. If a newer release has it, add it to the class. If another member replaces it, use Rename "
+                    + "and Convert. Only if no release needs its values, discard them with Remove",
+                Step: ""
             );
+        var parent = RecordShape.ParentOf(path);
+        while (!RecordShape.IsWithin(moved, parent))
+            parent = RecordShape.ParentOf(parent);
+        return Convert(parent, $"{reason}, and has {Quote(moved)}");
     }
 
     private bool IsRenumbered(string member) =>
-        _own.Members.Any(value =>
+        !RecordShape.IsDetail(member)
+        && Own.Members.Any(value =>
             RecordShape.IsEnumValue(value.Key)
             && RecordShape.ParentOf(value.Key) == member
-            && (_stored.KindOf(value.Key) ?? value.Value) != value.Value
+            && (Stored.KindOf(value.Key) ?? value.Value) != value.Value
         );
 
     private bool IsRename(string path, string newPath) =>
-        RecordShape.ParentOf(path) == RecordShape.ParentOf(newPath) && _stored.KindOf(path) == _own.KindOf(newPath);
+        AreSiblings(path, newPath)
+        && Stored.KindOf(path) == Own.KindOf(newPath)
+        && !(RecordShape.IsEnumValue(path) && (HasOtherText(Stored, path) || HasOtherText(Own, newPath)));
+
+    /// <summary>Returns whether the JSON of an enum's value differs from its path, so that Rename misses it.</summary>
+    private static bool HasOtherText(RecordShape shape, string path) =>
+        shape.KindOf(path, RecordShape.As) is not (null or RecordShape.OwnName);
 
     private bool HasSameParent(string path)
     {
         var parent = RecordShape.ParentOf(path);
-        return path.Length == 0 || _stored.KindOf(parent) == _own.KindOf(parent);
+        return path.Length == 0 || Stored.KindOf(parent) == Own.KindOf(parent);
     }
 }

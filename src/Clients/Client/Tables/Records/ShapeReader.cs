@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
@@ -13,6 +14,9 @@ internal sealed class ShapeReader
 
     private readonly RecordShape _shape = new();
 
+    /// <summary>They don't count against <see cref="MaxPaths"/>, so that all releases stop at the same path.</summary>
+    private readonly OrderedDictionary<string, string> _details = [];
+
     /// <summary>The types around the current member, with the depths of their paths.</summary>
     private readonly Dictionary<Type, int> _ancestors = [];
 
@@ -20,6 +24,8 @@ internal sealed class ShapeReader
     {
         var reader = new ShapeReader();
         reader.Visit("", depth: 0, contract, converter: null);
+        foreach (var (path, kind) in reader._details)
+            reader._shape.Members[path] = kind;
         return reader._shape;
     }
 
@@ -36,6 +42,8 @@ internal sealed class ShapeReader
             VisitEnum(path, contract, converter);
         else if (contract.Kind == JsonTypeInfoKind.None)
             _shape.Members[path] = KindOfScalar(type);
+        else if (contract.Kind == JsonTypeInfoKind.Object && TypeFields.IsOption(type))
+            Visit(path, depth, TypeFields.ContractOf(contract.ElementType!, contract.Options), converter: null);
         else if (_ancestors.TryGetValue(type, out var ancestorDepth))
             _shape.Members[path] = $"{RecordShape.Recursive}{depth - ancestorDepth}";
         else
@@ -49,9 +57,37 @@ internal sealed class ShapeReader
         return isOwnKind ? type.Name : ElementType.KindOf(type) ?? RecordShape.Opaque;
     }
 
+    /// <summary>Returns what a collection does with the items that it reads.</summary>
+    private static string KindOfCollection(Type? type) =>
+        type switch
+        {
+            null => "list",
+            _ when type.Name.EndsWith("Set`1", StringComparison.Ordinal) => RecordShape.Set,
+            _ when type.Name.EndsWith("Stack`1", StringComparison.Ordinal) => "stack",
+            _ => KindOfCollection(type.BaseType),
+        };
+
+    private static string TextOfKey(object key, JsonSerializerOptions options)
+    {
+        var json = new ArrayBufferWriter<byte>();
+        using (var writer = new Utf8JsonWriter(json))
+        {
+            writer.WriteStartObject();
+            JsonMetadataServices.ObjectConverter.WriteAsPropertyName(writer, key, options);
+            writer.WriteNullValue();
+            writer.WriteEndObject();
+        }
+
+        return JsonElement.Parse(json.WrittenSpan).EnumerateObject().Single().Name;
+    }
+
+    private static string PathOfValue(string path, string name) =>
+        RecordShape.Join(path, $"={RecordShape.Escape(name)}");
+
     private void VisitEnum(string path, JsonTypeInfo contract, JsonConverter? converter)
     {
         _shape.Members[path] = RecordShape.Enum;
+        var ofProperty = converter is null ? null : ContractWith(converter);
         foreach (var number in Enum.GetValuesAsUnderlyingType(contract.Type))
         {
             var value = Enum.ToObject(contract.Type, number);
@@ -59,9 +95,36 @@ internal sealed class ShapeReader
             var isText = json.ValueKind == JsonValueKind.String;
             if (isText || converter is not null)
                 _shape.Members[path] = RecordShape.EnumByName;
-            var name = RecordShape.Escape($"{(isText ? json : value)}");
-            _shape.Members[RecordShape.Join(path, $"={name}")] = $"{number}";
+            var name = $"{(isText ? json : value)}";
+            _shape.Members[PathOfValue(path, name)] = $"{number}";
+            if (ofProperty is null)
+                continue;
+            var written = JsonSerializer.SerializeToElement(value, ofProperty);
+            _details[RecordShape.Join(PathOfValue(path, name), RecordShape.As)] =
+                $"{written}" == name ? RecordShape.OwnName : written.GetRawText();
         }
+
+        JsonTypeInfo ContractWith(JsonConverter first)
+        {
+            var options = new JsonSerializerOptions(contract.Options);
+            options.Converters.Insert(0, first);
+            // The converter of a nullable property is one for the nullable type.
+            return options.GetTypeInfo(first.Type ?? contract.Type);
+        }
+    }
+
+    private void VisitKey(string path, JsonTypeInfo contract)
+    {
+        var type = contract.Type;
+        if (!IsBuiltIn(contract.Converter) || !type.IsEnum)
+        {
+            _details[path] = IsBuiltIn(contract.Converter) ? KindOfScalar(type) : RecordShape.Opaque;
+            return;
+        }
+
+        _details[path] = RecordShape.EnumByName;
+        foreach (var number in Enum.GetValuesAsUnderlyingType(type))
+            _details[PathOfValue(path, TextOfKey(Enum.ToObject(type, number), contract.Options))] = $"{number}";
     }
 
     private void VisitContainer(string path, int depth, JsonTypeInfo contract)
@@ -69,11 +132,19 @@ internal sealed class ShapeReader
         if (contract.Kind != JsonTypeInfoKind.Object)
         {
             _shape.Members[path] = contract.Kind == JsonTypeInfoKind.Dictionary ? "dictionary" : "list";
+            if (TypeFields.IsOption(contract.Type))
+                _details[RecordShape.Join(path, RecordShape.As)] = RecordShape.Option;
+            else if (contract.Kind == JsonTypeInfoKind.Enumerable)
+                _details[RecordShape.Join(path, RecordShape.As)] = KindOfCollection(contract.Type);
+            else if (contract.Options.TryGetTypeInfo(contract.KeyType!, out var key))
+                VisitKey(RecordShape.Join(path, RecordShape.Key), key);
             var item = TypeFields.ContractOf(contract.ElementType!, contract.Options);
             Visit(RecordShape.Join(path, "*"), depth + 1, item, converter: null);
             return;
         }
 
+        if (contract.Type.IsAbstract)
+            _details[RecordShape.Join(path, RecordShape.Abstract)] = "";
         _ancestors.Add(contract.Type, depth);
         VisitObject(path, depth, contract, inherited: []);
         foreach (var derived in contract.PolymorphismOptions?.DerivedTypes ?? [])
@@ -98,11 +169,18 @@ internal sealed class ShapeReader
         foreach (var property in contract.Properties)
         {
             var isStored = TypeFields.IsStored(property) || TypeFields.IsPopulated(property, contract);
-            if (!isStored || property.IsExtensionData || inherited.Contains(property.Name))
+            if (!isStored || property.IsExtensionData)
                 continue;
-            var member = RecordShape.Join(path, RecordShape.Escape(property.Name));
+            var isInherited = inherited.Contains(property.Name);
+            var member = RecordShape.Join(
+                isInherited ? RecordShape.ParentOf(path) : path,
+                RecordShape.Escape(property.Name)
+            );
+            _shape.Defaults.Add((member, new(() => MemberDefaults.Varies(contract, property))));
+            if (isInherited)
+                continue;
             if (property.IsRequired)
-                _shape.Required.Add(member);
+                _details[RecordShape.Join(member, RecordShape.Required)] = "";
             // The type of a member with a custom converter need not have a contract.
             var type = Nullable.GetUnderlyingType(property.PropertyType) ?? property.PropertyType;
             if (property.CustomConverter is { } converter && !(type.IsEnum && IsBuiltIn(converter)))

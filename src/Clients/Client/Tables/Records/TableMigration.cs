@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using TiKvActors.Client.Tables;
 
@@ -8,8 +10,8 @@ namespace TiKvActors.Client;
 /// a record is read. Declare all of them before the table's first use.
 /// <para>
 /// A path joins JSON names with dots, and has <c>*</c> for the items of a list or the values of a dictionary:
-/// <c>lines.*.price</c>. A dot within a name is <c>%2E</c>. The functions must depend only on their argument, and
-/// cannot change a record's key.
+/// <c>lines.*.price</c>. The keys of a dictionary are <c>*key</c>, and a dot within a name is <c>%2E</c>. The functions
+/// must depend only on their argument, and cannot change a record's key.
 /// </para>
 /// </summary>
 public sealed class TableMigration
@@ -40,14 +42,27 @@ public sealed class TableMigration
     }
 
     /// <summary>Gives a member a value in the records that lack it.</summary>
-    /// <param name="value">Gets the object that contains the member.</param>
+    /// <param name="value">
+    /// Gets the object that contains the member. If it reads that, the member stays computed until the migration is
+    /// active: a write that gives it another value is refused.
+    /// </param>
     /// <inheritdoc cref="Rename" path="/exception"/>
     public TableMigration Add<TValue>(string path, Func<JsonObject, TValue> value)
     {
         ArgumentNullException.ThrowIfNull(value);
-        return Add(
-            new(StepKind.Add, path) { Function = (owner, serializer) => ToNode(value(owner!.AsObject()), serializer) }
-        );
+        var isComputed = new Lazy<bool>(() => ReadsArgument(value));
+        ConditionalWeakTable<ITikvSerializer, byte[]> constants = [];
+        return Add(new(StepKind.Add, path) { Function = Compute, IsComputed = isComputed });
+
+        JsonNode? Compute(JsonNode? owner, ITikvSerializer serializer)
+        {
+            // Comparing with the first result also finds a clock that is too coarse to differ between two calls.
+            if (!isComputed.Value)
+                RequireSame(path, constants.GetOrAdd(serializer, _ => Run([])), Run([]));
+            return JsonNode.Parse(RequireSame(path, Run(owner!.AsObject()), Run(owner.AsObject())));
+
+            byte[] Run(JsonObject argument) => serializer.Serialize(value(argument));
+        }
     }
 
     /// <summary>Discards the values of a member.</summary>
@@ -71,7 +86,11 @@ public sealed class TableMigration
     {
         ArgumentNullException.ThrowIfNull(convert);
         return Add(
-            new(StepKind.Convert, path) { Function = OnJson(convert), Back = back is null ? null : OnJson(back) }
+            new(StepKind.Convert, path)
+            {
+                Function = OnJson(path, convert),
+                Back = back is null ? null : OnJson(path, back),
+            }
         );
     }
 
@@ -80,22 +99,48 @@ public sealed class TableMigration
     /// </summary>
     public override string ToString() => string.Join(' ', Steps);
 
-    private static JsonNode? ToNode<TValue>(TValue value, ITikvSerializer serializer) =>
-        JsonNode.Parse(serializer.Serialize(value));
+    /// <summary>Calls a function with an object that throws at any access, and then with null.</summary>
+    private static bool ReadsArgument<TValue>(Func<JsonObject, TValue> function)
+    {
+        var document = JsonDocument.Parse("{}");
+        var unreadable = JsonObject.Create(document.RootElement)!;
+        document.Dispose();
+        try
+        {
+            function(unreadable);
+            function(null!);
+            return false;
+        }
+        catch (Exception e) when (e is not OutOfMemoryException)
+        {
+            return true;
+        }
+    }
 
-    private static Func<JsonNode?, ITikvSerializer, JsonNode?> OnJson<TFrom, TTo>(Func<TFrom, TTo> convert) =>
+    private byte[] RequireSame(string path, byte[] result, byte[] other) =>
+        result.AsSpan().SequenceEqual(other)
+            ? result
+            : throw new TableDefinitionException(
+                $"a migration's function for \"{path}\" in table {_table.Name} has two results for one record. It runs "
+                    + "at each read, so it cannot use the time or random values: return a fixed value, or compute one "
+                    + "from the record. To give each record a value of its own, write the records after the migration"
+            );
+
+    private Func<JsonNode?, ITikvSerializer, JsonNode?> OnJson<TFrom, TTo>(string path, Func<TFrom, TTo> convert) =>
         (node, serializer) =>
         {
             if (node is null && default(TFrom) is not null)
                 return null;
-            var value = serializer.Deserialize<TFrom>(RecordCodec.ToUtf8(node));
-            return ToNode(convert(value!), serializer);
+            var json = RecordCodec.ToUtf8(node);
+            return JsonNode.Parse(RequireSame(path, Run(), Run()));
+
+            byte[] Run() => serializer.Serialize(convert(serializer.Deserialize<TFrom>(json)!));
         };
 
     private TableMigration Add(MigrationStep step)
     {
         ArgumentNullException.ThrowIfNull(step.Path, "path");
-        if (step.Kind != StepKind.Convert && RecordShape.NameOf(step.Path) is "" or "*" or ['[', ..])
+        if (step.Kind != StepKind.Convert && RecordShape.NameOf(step.Path) is "" or ['*' or '[', ..])
             throw new ArgumentException($"{step} needs a path that ends with the name of a member");
         if (step.Kind != StepKind.Rename && RecordShape.IsEnumValue(step.Path))
             throw new ArgumentException(

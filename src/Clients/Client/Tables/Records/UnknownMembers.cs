@@ -12,10 +12,7 @@ internal sealed class UnknownMembers(IEnumerable<string> missingPaths, RecordSha
 
     private readonly HashSet<string> _discriminators =
     [
-        .. stored
-            .Members.Keys.Select(RecordShape.NameOf)
-            .Where(name => name is ['[', ..])
-            .Select(name => RecordShape.Unescape(name[1..].Split('=')[0])),
+        .. stored.Members.Keys.Where(RecordShape.IsDerivedType).Select(RecordShape.DiscriminatorOf),
     ];
 
     /// <summary>Adds the unknown members to the new node.</summary>
