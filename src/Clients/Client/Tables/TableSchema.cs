@@ -156,8 +156,7 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
         {
             throw new UnreadableValueException(
                 $"record {key} of table {Name} cannot be read as {RecordType.Name}: {e.Message.TrimEnd('.')}. "
-                    + "Correct the class, its key function or a migration. Or delete this exception's Key as a plain "
-                    + "key, and call VerifyAsync with repair on each index",
+                    + RecordCodec.AdviceFor(value, serializer),
                 StoredKeyOf(key).ToArray(),
                 e
             );
