@@ -33,9 +33,33 @@ internal sealed record GeneratedMember(string Identity, string Name, MemberKind 
     /// <summary>The number of an enum's first value. It grows when a value is inserted before the others.</summary>
     public int Offset { get; init; }
 
+    /// <summary>What a number's JSON is multiplied by, as when cents replace a price.</summary>
+    public int Factor { get; init; } = 1;
+
     public bool IsScalar => Kind < MemberKind.Object;
 
     public IEnumerable<GeneratedMember> Descendants => Members.SelectMany(member => member.Descendants.Prepend(member));
+
+    /// <summary>Returns the path of a descendant, as a migration takes it; null if it is none.</summary>
+    public string? PathOf(GeneratedMember target)
+    {
+        var paths = Members.Select(m => m == target ? m.Name : m.PathOf(target)?.Insert(0, $"{m.Name}."));
+        return paths.FirstOrDefault(path => path is not null)?.Insert(0, Kind == MemberKind.List ? "*." : "");
+    }
+
+    /// <summary>Gives a member the value of its sibling, in all objects of a model.</summary>
+    public void Copy(JsonNode? model, GeneratedMember source, GeneratedMember target)
+    {
+        foreach (var owner in (model as JsonArray ?? (IEnumerable<JsonNode?>)[model]).OfType<JsonObject>())
+        {
+            if (Members.Contains(source))
+                owner[target.Identity] = source.ToJson(owner[source.Identity]) is { } json
+                    ? source.ToModel(json)
+                    : null;
+            foreach (var member in Members)
+                member.Copy(owner[member.Identity], source, target);
+        }
+    }
 
     /// <summary>Returns a copy in which one member is another, or is removed.</summary>
     public GeneratedMember Replace(GeneratedMember old, GeneratedMember? next) =>
@@ -53,7 +77,7 @@ internal sealed record GeneratedMember(string Identity, string Name, MemberKind 
         return (model, Kind) switch
         {
             (null, _) => null,
-            (_, MemberKind.Number) => (int)model,
+            (_, MemberKind.Number) => (int)model * Factor,
             (_, MemberKind.Text) => $"{model}",
             (_, MemberKind.Enum) => (int)model + Offset,
             (JsonArray items, _) => new JsonArray([.. items.Select(ToJson)]),
@@ -62,7 +86,9 @@ internal sealed record GeneratedMember(string Identity, string Name, MemberKind 
     }
 
     /// <summary>Returns the model's value for a scalar's JSON.</summary>
-    public int ToModel(JsonNode json) => int.Parse($"{json}", provider: null) - (Kind == MemberKind.Enum ? Offset : 0);
+    public int ToModel(JsonNode json) =>
+        int.Parse($"{json}", provider: null) / (Kind == MemberKind.Number ? Factor : 1)
+        - (Kind == MemberKind.Enum ? Offset : 0);
 
     public Type Compile(ModuleBuilder module)
     {

@@ -5,7 +5,8 @@ namespace TiKvActors.Client.Tests.Tables;
 
 /// <summary>
 /// Changes a class at random, release by release, and follows the advice of the errors. Two neighboring releases work
-/// beside each other, also during the migration. Each call must agree with a model, or be refused.
+/// beside each other, also during the migration and after one that fails. Each call must agree with a model, or be
+/// refused.
 /// </summary>
 public sealed partial class RandomClassChangeTests
 {
@@ -26,12 +27,30 @@ public sealed partial class RandomClassChangeTests
             Assert.True(failure is null, $"TKV_SEED={seed}: {failure}");
         }
 
-        HashSet<string> expected = ["Rename", "Add", "Remove", "Convert", "older is shut out", "newer waits"];
+        HashSet<string> expected =
+        [
+            "Rename",
+            "Add",
+            "Remove",
+            "Convert",
+            "computed",
+            "replaced",
+            "migration fails",
+            "older is shut out",
+            "newer waits",
+        ];
         Assert.Superset(isReplay ? [] : expected, outcomes);
     }
 
-    [GeneratedRegex("""\.(Rename|Add|Remove|Convert)(?:<[^>]*>)?\("([^"]*)"(?:, "([^"]*)")?""")]
-    private static partial Regex AdvisedStep { get; }
+    /// <summary>Matches an advised step, or a member for which the developer has to choose one.</summary>
+    [GeneratedRegex(
+        """\.(?<step>Rename|Add|Remove|Convert)(<[^>]*>)?\("(?<path>[^"]*)"|"""
+            + """ "(?<path>[^"]*)" is stored, but the class lacks it\."""
+    )]
+    private static partial Regex Advice { get; }
+
+    /// <param name="Steps">Those that the developer declares without being told.</param>
+    private sealed record ClassChange(GeneratedMember Class, params Action<TableMigration>[] Steps);
 
     private sealed record Release(GeneratedMember Class, GeneratedProgram Program, ITransactionClient Client);
 
@@ -50,6 +69,9 @@ public sealed partial class RandomClassChangeTests
 
         /// <summary>True while the newer release may be refused, because it cannot write the older form.</summary>
         private bool _mayNewerWait;
+
+        /// <summary>Gives a record of the model the members that the newer release's migration computes.</summary>
+        private Action<JsonObject>? _compute;
 
         private static GeneratedMember Id => new(GeneratedProgram.Key, GeneratedProgram.Key, MemberKind.Number);
 
@@ -76,6 +98,11 @@ public sealed partial class RandomClassChangeTests
                     await WorkAsync(older, newer, calls: 15);
                     // A release that is rolled back leaves the table to the older one, with all of its values.
                     await CheckAllAsync(older);
+                    if (OneIn(3) && _model.Count > 0)
+                    {
+                        await FailToMigrateAsync(newer);
+                        await WorkAsync(older, newer, calls: 5);
+                    }
 
                     _isOlderShutOut = _migrations.Count > migrations;
                     await Task.WhenAll(newer.Program.MigrateAsync(client), WorkAsync(older, newer, calls: 15));
@@ -86,6 +113,7 @@ public sealed partial class RandomClassChangeTests
                     );
                     await CheckAllAsync(newer);
                     _isOlderShutOut = false;
+                    _compute = null;
                     older = newer;
                 }
             });
@@ -109,97 +137,134 @@ public sealed partial class RandomClassChangeTests
                 };
         }
 
-        private GeneratedMember Change(GeneratedMember root)
+        private ClassChange Change(GeneratedMember root)
         {
             var member = Pick(root.Descendants.Where(m => m.Identity != GeneratedProgram.Key));
-            var owner = Pick(root.Descendants.Prepend(root).Where(m => !m.IsScalar));
-            var added = NewMember(depth: owner == root ? 0 : 2);
-            return _random.Next(6) switch
+            var isIndexed = member.Identity == GeneratedProgram.Indexed;
+            var renamed = member with { Name = $"m{++_counter}" };
+            var nextKind = (MemberKind)((int)(member.Kind + 1) % 3);
+            return _random.Next(10) switch
             {
-                0 or 1 => root.Replace(member, member with { Name = $"m{++_counter}" }),
-                // Older programs can't read the records of one that lacks a required member.
-                2
-                    when member.Identity != GeneratedProgram.Indexed
-                        && !member.Descendants.Append(member).Any(m => m.IsRequired) => root.Replace(member, null),
-                3 when member.Kind == MemberKind.Enum && OneIn(2) => root.Replace(
+                0 or 1 => new(root.Replace(member, renamed)),
+                2 when !isIndexed => Remove(root, member),
+                3 when member.Kind == MemberKind.Enum => new(
+                    root.Replace(member, member with { Offset = member.Offset + 1 })
+                ),
+                3 or 4 when member.IsScalar => new(root.Replace(member, member with { Kind = nextKind })),
+                5 when member.IsScalar && !isIndexed => new(root.Replace(member, renamed with { Kind = nextKind })),
+                6 when member.IsScalar && !isIndexed => Replace(
+                    root,
                     member,
-                    member with
+                    renamed with
                     {
-                        Offset = member.Offset + 1,
+                        Kind = MemberKind.Number,
+                        Factor = 100,
                     }
                 ),
-                3 when member.IsScalar => root.Replace(
-                    member,
-                    member with
-                    {
-                        Kind = (MemberKind)((int)(member.Kind + 1) % 3),
-                    }
-                ),
-                _ => root.Replace(
-                    owner,
-                    owner with
-                    {
-                        Members = [.. owner.Members, added with { IsRequired = added.IsScalar && OneIn(2) }],
-                    }
-                ),
+                7 when member.IsScalar => AddComputed(root, member),
+                _ => Add(root),
             };
         }
 
-        /// <summary>Adds the advised steps to a new migration, until the class can read the table.</summary>
-        private async Task<Release> DevelopAsync(
-            GeneratedMember before,
-            GeneratedMember after,
-            ITransactionClient client
-        )
+        private ClassChange Add(GeneratedMember root)
         {
-            List<Action<TableMigration>> steps = [];
+            var owner = Pick(root.Descendants.Prepend(root).Where(m => !m.IsScalar));
+            var added = NewMember(depth: owner == root ? 0 : 2);
+            added = added with { IsRequired = added.IsScalar && OneIn(2) };
+            return new(root.Replace(owner, owner with { Members = [.. owner.Members, added] }));
+        }
+
+        private ClassChange Remove(GeneratedMember root, GeneratedMember member)
+        {
+            // The older release can't read a new record without a required member.
+            _mayNewerWait = member.IsRequired;
+            var after = root.Replace(member, null);
+            return member.IsRequired || OneIn(3) ? new(after, m => m.Remove(root.PathOf(member)!)) : new(after);
+        }
+
+        private ClassChange Replace(GeneratedMember root, GeneratedMember old, GeneratedMember next)
+        {
+            outcomes.Add("replaced");
+            _mayNewerWait = true;
+            var after = root.Replace(old, next);
+            var path = after.PathOf(next)!;
+            return new(after, m => m.Add(path, json => Convert(json[old.Name], old, next)).Remove(root.PathOf(old)!));
+        }
+
+        private ClassChange AddComputed(GeneratedMember root, GeneratedMember source)
+        {
+            outcomes.Add("computed");
+            _mayNewerWait = true;
+            var added = NewMember(depth: 2);
+            _compute = record => root.Copy(record, source, added);
+            _model.Values.ToList().ForEach(_compute);
+            var owner = root.Descendants.Prepend(root).Single(m => m.Members.Contains(source));
+            var after = root.Replace(owner, owner with { Members = [.. owner.Members, added] });
+            return new(after, m => m.Add(after.PathOf(added)!, json => Convert(json[source.Name], source, added)));
+        }
+
+        /// <summary>Adds the advised steps to a new migration, until the class can read the table.</summary>
+        private async Task<Release> DevelopAsync(GeneratedMember before, ClassChange change, ITransactionClient client)
+        {
+            List<Action<TableMigration>> steps = [.. change.Steps];
+            if (steps.Count > 0)
+                _migrations.Add(steps);
             while (true)
             {
-                var program = GeneratedProgram.Create(after, _migrations);
+                var program = GeneratedProgram.Create(change.Class, _migrations);
                 var error = await Record.ExceptionAsync(() => program.GetAsync(client, 0));
                 if (error is null)
-                    return new(after, program, client);
+                    return new(change.Class, program, client);
                 Assert.True(error is TableDefinitionException && steps.Count < 10, $"{error}");
                 if (steps.Count == 0)
                     _migrations.Add(steps);
                 Assert.Contains($"table.Migration({_migrations.Count})", error.Message);
-                steps.Add(
-                    AdvisedStep
-                        .Matches(error.Message)
-                        .Select(step => Follow(step, before, after))
-                        .First(step => step is not null)!
-                );
+                steps.Add(Follow(Advice.Match(error.Message), before, change.Class));
             }
         }
 
         /// <summary>Checks an advised step, as its developer would, and supplies its functions.</summary>
-        /// <returns>Null if the step is a wrong guess.</returns>
-        private Action<TableMigration>? Follow(Match advice, GeneratedMember before, GeneratedMember after)
+        private Action<TableMigration> Follow(Match advice, GeneratedMember before, GeneratedMember after)
         {
-            var (kind, path, newName) = (advice.Groups[1].Value, advice.Groups[2].Value, advice.Groups[3].Value);
+            var step = advice.Groups["step"].Value;
+            var path = advice.Groups["path"].Value;
             var name = path.Split('.')[^1];
-            var old = before.Descendants.FirstOrDefault(member => member.Name == name);
-            var now = after.Descendants.FirstOrDefault(member =>
-                member.Name == name || member.Identity == old?.Identity
-            );
-            outcomes.Add(kind);
+            var identity = before.Descendants.Concat(after.Descendants).FirstOrDefault(m => m.Name == name)?.Identity;
+            var old = before.Descendants.FirstOrDefault(member => member.Identity == identity);
+            var now = after.Descendants.FirstOrDefault(member => member.Identity == identity);
+            Assert.False(step == "Remove" && now is not null, $"the advice discards {path}");
+            outcomes.Add(now is null ? "Remove" : step);
             if (now is null)
                 return migration => migration.Remove(path);
-            switch (kind)
+            switch (step)
             {
-                case "Rename" when now.Name == newName:
-                    return migration => migration.Rename(path, newName);
                 case "Add":
                     return migration => migration.Add(path, _ => now.ToJson(null));
                 case "Convert":
                     Func<JsonNode?, JsonNode?>? back = OneIn(3) ? null : json => Convert(json, now, old!);
                     var changesIndex = now.Identity == GeneratedProgram.Indexed && now.Offset > 0;
                     back = changesIndex && old!.Kind != now.Kind ? null : back;
-                    _mayNewerWait = back is null || old!.Kind == now.Kind;
+                    _mayNewerWait |= back is null || old!.Kind == now.Kind;
                     return migration => migration.Convert(path, json => Convert(json, old!, now), back);
                 default:
-                    return null;
+                    return migration => migration.Rename(path, now.Name);
             }
+        }
+
+        /// <summary>Tries to activate a further migration, whose function throws or varies.</summary>
+        private async Task FailToMigrateAsync(Release release)
+        {
+            outcomes.Add("migration fails");
+            var member = release.Class.Members.Single(m => m.Identity == GeneratedProgram.Indexed);
+            var calls = 0;
+            Func<JsonNode?, JsonNode?> function = OneIn(2)
+                ? _ => throw new FormatException()
+                : _ => member.ToJson(calls++ % GeneratedMember.EnumValues);
+            var broken = GeneratedProgram.Create(
+                release.Class,
+                [.. _migrations, [m => m.Convert(member.Name, function)]]
+            );
+            await Assert.ThrowsAnyAsync<TikvException>(() => broken.MigrateAsync(release.Client));
         }
 
         private async Task WorkAsync(Release older, Release newer, int calls)
@@ -212,7 +277,11 @@ public sealed partial class RandomClassChangeTests
                 try
                 {
                     await CheckAsync(release, id);
-                    await (OneIn(4) ? CheckIndexAsync(release) : EditAsync(release, id));
+                    await (
+                        OneIn(4)
+                            ? CheckIndexAsync(release)
+                            : EditAsync(release, id, computes: release == older || OneIn(2))
+                    );
                 }
                 catch (TableDefinitionException e) when (e.Message.Contains("cannot change"))
                 {
@@ -228,12 +297,15 @@ public sealed partial class RandomClassChangeTests
             }
         }
 
-        private async Task EditAsync(Release release, int id)
+        /// <param name="computes">False if the release gives a computed member a value of its own.</param>
+        private async Task EditAsync(Release release, int id, bool computes)
         {
             var record = _model.GetValueOrDefault(id)?.DeepClone().AsObject() ?? new() { [GeneratedProgram.Key] = id };
             record[GeneratedProgram.Indexed] ??= 0;
             for (var edits = _random.Next(4); edits >= 0; edits--)
                 Edit(release.Class, record);
+            if (computes)
+                _compute?.Invoke(record);
             await release.Client.RunAsync(transaction =>
                 release.Program.PutAsync(transaction, release.Class.ToJson(record)!)
             );
