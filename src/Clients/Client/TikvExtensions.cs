@@ -13,8 +13,6 @@ namespace TiKvActors.Client;
 /// </summary>
 public static class TikvExtensions
 {
-    private const int DefaultPageSize = 100;
-
     /// <summary>Reads the value of a key as UTF-8 text. Bytes that are not UTF-8 become U+FFFD.</summary>
     /// <returns>Null if the key is absent.</returns>
     public static Task<string?> GetStringAsync(
@@ -149,28 +147,21 @@ public static class TikvExtensions
     /// <exception cref="InvalidRequestException">
     /// The token is not one of this range and direction, the range is inverted, or the limit is not positive.
     /// </exception>
-    public static async Task<Page<Pair>> ScanPageAsync(
+    public static Task<Page<Pair>> ScanPageAsync(
         this IKeyReader reader,
         KeyRange range,
         string? continuationToken = null,
         ScanOptions? options = null,
         CancellationToken cancellationToken = default
-    )
-    {
-        options ??= new ScanOptions();
-        if (options.Limit <= 0)
-            throw new InvalidRequestException($"scan limit {options.Limit}: a page has at least one key");
-        if (!string.IsNullOrEmpty(continuationToken))
-            range = ContinuationToken.RestOf(range, options.Reverse, continuationToken);
-        // One more pair tells whether there is another page.
-        var size = Math.Min(options.Limit ?? DefaultPageSize, int.MaxValue - 1);
-        var scan = reader.ScanAsync(range, options with { Limit = size + 1 }, cancellationToken);
-        var pairs = await scan.ToListAsync(cancellationToken).ConfigureAwait(false);
-        if (pairs.Count <= size)
-            return new Page<Pair>(pairs, null);
-        pairs.RemoveAt(size);
-        return new Page<Pair>(pairs, ContinuationToken.After(pairs[^1].Key, options.Reverse));
-    }
+    ) =>
+        ContinuationToken.PageAsync(
+            range,
+            continuationToken,
+            options,
+            (rest, more) => reader.ScanAsync(rest, more, cancellationToken),
+            pair => pair.Key,
+            cancellationToken
+        );
 
     /// <summary>Like <see cref="ScanPageAsync"/>, but returns each key with its value as an object.</summary>
     /// <inheritdoc cref="ScanPageAsync"/>

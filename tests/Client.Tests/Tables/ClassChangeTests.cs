@@ -315,7 +315,7 @@ public sealed class ClassChangeTests : TableTestBase
             cents.Index("id", a => a.Id);
             cents.Migration(1).Convert<long, long>("balance", n => 100 * n, back: n => n / 100);
             Assert.Equal(500, (await cents.GetAsync(Client, 8))!.Balance);
-            Assert.Contains("may change the values", await RefusalOfAsync(() => byBalance.CountAsync(Client)));
+            Assert.Contains("MigrateAsync", await RefusalOfAsync(() => byBalance.CountAsync(Client)));
             await RefusalOfAsync(() => PutAsync(cents, new Account(9, 100)));
 
             Assert.Equal(2, (await cents.MigrateAsync(Client)).MissingEntries);
@@ -346,7 +346,7 @@ public sealed class ClassChangeTests : TableTestBase
         Time.Run(async () =>
         {
             await Client.RunAsync(t => t.PutAsync(new TupleKey("table:account"), """{"version":1,"holds":{}}"""));
-            Assert.Contains("format of a preview", await RefusalOfAsync(() => _accounts.GetAsync(Client, 7)));
+            Assert.Contains("MigrateAsync", await RefusalOfAsync(() => _accounts.GetAsync(Client, 7)));
             Assert.True(await TikvTables.DropAsync(Client, "account"));
             await PutAsync(_accounts, new Account(7, 1));
         });
@@ -385,9 +385,4 @@ public sealed class ClassChangeTests : TableTestBase
     private sealed record RenamedDog(bool IsLoud) : RenamedPet;
 
     private sealed record RenamedSeal(bool Barks) : RenamedPet;
-
-    private sealed class Reporter(Action onReport) : IProgress<TableReport>
-    {
-        public void Report(TableReport value) => onReport();
-    }
 }

@@ -51,11 +51,11 @@ public sealed class CoveringIndexTests : TableTestBase
         });
 
     [Fact]
-    public void Existing_index_cannot_become_covering() =>
+    public void Index_that_becomes_covering_needs_a_build() =>
         Time.Run(async () =>
         {
             await PutAsync(new Blog().Posts, new Post(1, "fig"));
-            Assert.Contains("another name", await RefusalOfAsync(() => PutAsync(_blog.Posts, new Post(2))));
+            Assert.Contains("BuildAsync", await RefusalOfAsync(() => PutAsync(_blog.Posts, new Post(2))));
         });
 
     [Theory]

@@ -64,6 +64,8 @@ public sealed class RandomTableTests
             _network = new RandomNetwork(_cluster, _random);
             _isPartitioned = OneIn(2);
             _blog = new Blog(_isPartitioned, OneIn(3) ? OnDelete.Refuse : OnDelete.Cascade, isCovering: OneIn(2));
+            if (!OneIn(4))
+                Array.ForEach(Indexes, index => index.Pending());
         }
 
         private bool IsOver => _time.GetElapsedTime(0) > TimeSpan.FromSeconds(50);

@@ -54,6 +54,22 @@ public sealed class RecordedTableTests : TableTestBase
     }
 
     [Fact]
+    public void Tables_of_a33f31b9_open_after_a_migration() =>
+        Time.Run(async () =>
+        {
+            await LoadAsync("a33f31b9");
+
+            Assert.Contains("MigrateAsync", await RefusalOfAsync(() => _customers.GetAsync(Client, Id(1))));
+            await _customers.MigrateAsync(Client);
+            await _orders.MigrateAsync(Client);
+            await _lines.MigrateAsync(Client);
+            await _prices.MigrateAsync(Client);
+
+            await CheckReadsAsync();
+            await CheckConstraintsAsync();
+        });
+
+    [Fact]
     public void Tables_of_5942e801_open() =>
         Time.Run(async () =>
         {

@@ -16,7 +16,7 @@ public sealed class TableDeletionTests : TableTestBase
             );
             await PutAsync(_blog.Replies, new(1, (1, 1)), new(2, (1, 1), To: 1));
             Assert.Equal(700, (await _blog.Posts.ClearAsync(Client)).Records);
-            Assert.Equal(3, await Client.CountAsync(KeyRange.All));
+            Assert.Equal(3, await CountKeysAsync());
             await PutAsync(_blog.Posts, new Post(1, "fig"));
             await Assert.ThrowsAsync<DuplicateValueException>(() => PutAsync(_blog.Posts, new Post(2, "fig")));
         });
@@ -81,6 +81,32 @@ public sealed class TableDeletionTests : TableTestBase
         });
 
     [Fact]
+    public void Calls_at_startup_do_not_create_a_dropped_table_again() =>
+        Time.Run(async () =>
+        {
+            await PutAsync(_blog.Posts, new Post(1));
+            Assert.True(await TikvTables.DropAsync(Client, "reply"));
+            await _blog.BySlug.BuildAsync(Client);
+            await _blog.ByPost.BuildAsync(Client);
+            await _blog.ByPost.VerifyAsync(Client);
+            await _blog.Replies.MigrateAsync(Client);
+            await _blog.Replies.RewriteAsync(Client);
+            Assert.Equal(["author", "post"], await TikvTables.ListAsync(Client).ToListAsync());
+        });
+
+    [Fact]
+    public void Program_without_a_reference_deletes_the_parents_that_have_no_children() =>
+        Time.Run(async () =>
+        {
+            await PutAsync(_blog.Authors, new(1), new(2));
+            await PutAsync(_blog.Posts, new Post(1, Author: 2));
+            var old = new OldBlog(isPartitioned: true);
+            await DeleteAuthorAsync(old);
+            var error = await RefusalOfAsync(() => Client.RunAsync(t => old.Authors.DeleteAsync(t, 2)));
+            Assert.Contains("doesn't declare the reference post.author", error);
+        });
+
+    [Fact]
     public void Table_whose_definition_has_vanished_is_refused_until_it_is_adopted() =>
         Time.Run(async () =>
         {
@@ -142,6 +168,8 @@ public sealed class TableDeletionTests : TableTestBase
             Assert.Contains("BuildAsync", await RefusalOfAsync(() => PutAsync(_blog.Posts, new Post(2, Author: 2))));
             var orphans = await Assert.ThrowsAsync<IndexBuildException>(() => _blog.ByAuthor.BuildAsync(Client));
             Assert.Equal(new(0, 1), orphans.Report.Violations.Single().Key);
+            await PutAsync(_blog.Posts, new Post(1, Author: 2));
+            await _blog.ByAuthor.BuildAsync(Client);
             await PutAsync(_blog.Posts, new Post(2, Author: 2));
         });
 

@@ -22,6 +22,12 @@ public abstract class TableTestBase
         where T : class
         where TKey : notnull => Client.RunAsync(transaction => table.BatchPutAsync(transaction, records));
 
+    /// <summary>Counts the keys of all tables, except the samples of their indexes.</summary>
+    private protected async Task<int> CountKeysAsync() =>
+        await Client
+            .ScanAsync(KeyRange.All)
+            .CountAsync(pair => !$"{TupleKey.FromBytes(pair.Key)}".Contains("\"samples\""));
+
     /// <summary>Returns the message of the call's exception.</summary>
     private protected static async Task<string> RefusalOfAsync(Func<Task> call) =>
         (await Assert.ThrowsAsync<TableDefinitionException>(call)).Message;
@@ -32,5 +38,10 @@ public abstract class TableTestBase
         Cluster.KvRequests.Clear();
         await Client.RunAsync(body);
         return string.Join(' ', Cluster.KvRequests.Select(sent => sent.Request.Descriptor.Name)).Replace("Request", "");
+    }
+
+    private protected sealed class Reporter(Action onReport) : IProgress<TableReport>
+    {
+        public void Report(TableReport value) => onReport();
     }
 }

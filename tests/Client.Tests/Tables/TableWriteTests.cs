@@ -1,3 +1,5 @@
+using System.Reflection;
+
 namespace TiKvActors.Client.Tests.Tables;
 
 /// <summary>Tests writes of many records, with versions, and with several parents.</summary>
@@ -88,6 +90,31 @@ public sealed class TableWriteTests : TableTestBase
             await PutAsync(posts, new Post(1, "pear"));
             Assert.Equal(2, calls);
         });
+
+    [Fact]
+    public void Table_works_through_wrappers() =>
+        Time.Run(async () =>
+        {
+            await Client.RunAsync(t => _blog.Posts.PutAsync(Forwarder.Around(t), new(1, "fig")));
+            using var snapshot = await Client.SnapshotAsync();
+            Assert.Equal(1, (await _blog.BySlug.GetAsync(Forwarder.Around(snapshot), "fig"))!.Id);
+            Assert.Equal(1, (await _blog.Posts.ClearAsync(Forwarder.Around(Client))).Records);
+        });
+
+    private class Forwarder : DispatchProxy
+    {
+        private object? _inner;
+
+        public static T Around<T>(T inner)
+        {
+            var wrapper = Create<T, Forwarder>();
+            ((Forwarder)(object)wrapper!)._inner = inner;
+            return wrapper;
+        }
+
+        protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) =>
+            targetMethod!.Invoke(_inner, args);
+    }
 
     private sealed record Order(int Id, int[] Products);
 }

@@ -41,7 +41,7 @@ public sealed class BoundedReadTests : TableTestBase
             var keys = Fill(sizes, keysPerRegion);
             using var transaction = await Client.BeginAsync();
 
-            foreach (var reader in new IKeyReader[] { Client, transaction, transaction.WithoutValidation() })
+            foreach (var reader in new ITransactionalReader[] { Client, transaction, transaction.WithoutValidation() })
             {
                 var read = new List<int>();
                 while (read.Count < keys.Length)

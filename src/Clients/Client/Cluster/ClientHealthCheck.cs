@@ -1,9 +1,11 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using TiKvActors.Client.Tables;
 
 namespace TiKvActors.Client.Cluster;
 
 /// <summary>
 /// Checks that the client can connect and that PD issues timestamps. It doesn't check that every region has a leader.
+/// It is degraded while an index of a table that the program has used is pending, unbuilt or different.
 /// </summary>
 internal sealed class ClientHealthCheck(TikvClient client) : IHealthCheck
 {
@@ -18,7 +20,6 @@ internal sealed class ClientHealthCheck(TikvClient client) : IHealthCheck
         try
         {
             await client.Connection.GetTimestampsAsync(1, cancellationToken).ConfigureAwait(false);
-            return HealthCheckResult.Healthy();
         }
         catch (TikvException e)
         {
@@ -27,6 +28,20 @@ internal sealed class ClientHealthCheck(TikvClient client) : IHealthCheck
         catch (OperationCanceledException)
         {
             return new HealthCheckResult(context.Registration.FailureStatus, "PD has not issued a timestamp in time");
+        }
+
+        try
+        {
+            var problems = await TableHealth
+                .FindProblemsAsync(client.Transactions, cancellationToken)
+                .ConfigureAwait(false);
+            return problems.Count == 0
+                ? HealthCheckResult.Healthy()
+                : HealthCheckResult.Degraded(string.Join('\n', problems));
+        }
+        catch (Exception e) when (e is TikvException or OperationCanceledException)
+        {
+            return HealthCheckResult.Degraded($"the tables could not be checked: {e.Message}");
         }
     }
 }

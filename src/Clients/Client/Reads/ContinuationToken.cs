@@ -7,6 +7,34 @@ namespace TiKvActors.Client.Reads;
 /// <summary>Writes and reads the token of a <see cref="Page{T}"/>: the scan's direction, and its last key.</summary>
 internal static class ContinuationToken
 {
+    private const int DefaultPageSize = 100;
+
+    /// <summary>Returns the page of a scan that follows a token.</summary>
+    public static async Task<Page<T>> PageAsync<T>(
+        KeyRange range,
+        string? token,
+        ScanOptions? options,
+        Func<KeyRange, ScanOptions, IAsyncEnumerable<T>> scan,
+        Func<T, byte[]> keyOf,
+        CancellationToken cancellation
+    )
+    {
+        options ??= new ScanOptions();
+        if (options.Limit <= 0)
+            throw new InvalidRequestException($"scan limit {options.Limit}: a page has at least one key");
+        if (!string.IsNullOrEmpty(token))
+            range = RestOf(range, options.Reverse, token);
+        // One more item tells whether there is another page.
+        var size = Math.Min(options.Limit ?? DefaultPageSize, int.MaxValue - 1);
+        var items = await scan(range, options with { Limit = size + 1 })
+            .ToListAsync(cancellation)
+            .ConfigureAwait(false);
+        if (items.Count <= size)
+            return new Page<T>(items, null);
+        items.RemoveAt(size);
+        return new Page<T>(items, After(keyOf(items[^1]), options.Reverse));
+    }
+
     public static string After(ReadOnlySpan<byte> lastKey, bool isReverse) =>
         Base64Url.EncodeToString([DirectionOf(isReverse), .. lastKey]);
 

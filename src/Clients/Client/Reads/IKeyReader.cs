@@ -24,12 +24,6 @@ public interface IKeyReader
         CancellationToken cancellationToken = default
     );
 
-    /// <summary>Reads the values of as many of the first keys as a few megabytes hold, and at least one.</summary>
-    internal Task<IReadOnlyList<byte[]?>> BatchGetFirstAsync(
-        IReadOnlyList<TikvBytes> keys,
-        CancellationToken cancellationToken
-    ) => BatchGetAsync(keys, cancellationToken);
-
     /// <summary>
     /// Returns the pairs in [start, end) in key order. An empty bound means no limit. The client loads page after page
     /// while the caller enumerates, and the call timeout applies to each page. A scan of raw keys may or may not

@@ -6,18 +6,20 @@ namespace TiKvActors.Client.Tables;
 internal sealed class DefinitionEditor(ITransaction transaction, CancellationToken cancellation)
 {
     /// <summary>Creates those of the tables that have no keys.</summary>
-    public async Task CreateAsync(List<TableSchema> tables)
+    /// <param name="migrated">The one whose migrations are to be active; null if none.</param>
+    public async Task CreateAsync(List<TableSchema> tables, TableSchema? migrated)
     {
         var created = new List<TableSchema>();
         foreach (var table in tables)
         {
             if (await ReadAsync(table.Name).ConfigureAwait(false) is not null)
                 continue;
-            await DefineAsync(table, oldestForm: table.Codec.Newest).ConfigureAwait(false);
+            var older = table == migrated ? null : FindOlderForm(table);
+            await DefineAsync(table, older ?? NewDefinition(table, table.Codec.Newest)).ConfigureAwait(false);
             created.Add(table);
         }
 
-        foreach (var index in created.SelectMany(table => table.Indexes))
+        foreach (var index in created.SelectMany(table => table.Indexes).Where(index => index.IsCreatedWithTable))
         {
             var hasOlderParent = index.Parent is not null && !created.Contains(index.Parent);
             await AddAsync(index, hasOlderParent ? IndexState.New : IndexState.Ready).ConfigureAwait(false);
@@ -34,53 +36,40 @@ internal sealed class DefinitionEditor(ITransaction transaction, CancellationTok
         {
             if (await ReadAsync(table.Name).ConfigureAwait(false) is not { IsLost: true })
                 continue;
-            var oldest = table.Codec.Migrations.FirstOrDefault(migration => migration.Value.Steps.Count > 0).Key;
-            await DefineAsync(table, oldest > 0 ? oldest - 1 : table.Codec.Newest).ConfigureAwait(false);
+            var definition = NewDefinition(table, table.Codec.Newest);
+            definition.OldestForm = OldestFormOf(table);
+            definition.Migrations = table
+                .Codec.Migrations.Where(own => own.Key > definition.OldestForm)
+                .ToDictionary(own => own.Key, own => $"{own.Value}");
+            await DefineAsync(table, definition).ConfigureAwait(false);
+            // The first tables kept their checkpoints there.
+            await transaction
+                .DeletePrefixAsync(new TupleKey($"table-build:{table.Name}"), cancellation)
+                .ConfigureAwait(false);
             adopted.Add(table);
         }
 
-        await CreateAsync(tables).ConfigureAwait(false);
-        foreach (var index in adopted.SelectMany(table => table.Indexes))
-            await AddAsync(index, IndexState.Building).ConfigureAwait(false);
+        await CreateAsync(tables, migrated: null).ConfigureAwait(false);
+        foreach (var index in adopted.SelectMany(table => table.NewestIndexes))
+            await AddAsync(index, IndexState.Announced).ConfigureAwait(false);
 
         // This program may not declare all children.
         var all = StoredTable.ListAsync(StoredTable.ReaderOf(transaction), StoredTable.AllKeys, cancellation);
-        foreach (var child in await all.ToListAsync(cancellation).ConfigureAwait(false))
+        foreach (
+            var child in await all.Where(child => child.Defect is null).ToListAsync(cancellation).ConfigureAwait(false)
+        )
         {
-            foreach (var (name, index) in child.Definition?.Indexes ?? [])
-            {
-                if (adopted.Exists(table => table.Name == index.Parent))
-                    await RelinkAsync(child.Name, name, index.Parent!).ConfigureAwait(false);
-            }
+            foreach (var parent in adopted)
+                await RelinkAsync(child.Name, parent.Name).ConfigureAwait(false);
         }
     }
 
-    /// <summary>Adds an index, unless its name is taken.</summary>
-    public async Task AddAsync(IndexSchema index, IndexState state)
-    {
-        var definition = await ReadUsableAsync(index.Table.Name).ConfigureAwait(false);
-        if (!definition.Indexes.TryAdd(index.Name, NewIndex(index, state)))
-        {
-            if (index.Parent is not null)
-                await RelinkAsync(index.Table.Name, index.Name, index.Parent.Name).ConfigureAwait(false);
-            return;
-        }
-
-        await ReviseAsync(index.Table.Name, definition).ConfigureAwait(false);
-        if (index.Parent is not null)
-            await LinkAsync(index.Parent.Name, index.FullName).ConfigureAwait(false);
-    }
-
-    public IndexDefinition NewIndex(IndexSchema index, IndexState state) =>
-        new(
-            transaction.StartTimestamp,
-            state,
-            index.Type.Name,
-            index.IsUnique,
-            index.Parent?.Name,
-            index.IsCovering,
-            index.IsExpiry
-        );
+    /// <summary>Begins the build of an index, unless another program has revised the definition since it was seen.</summary>
+    /// <returns>Its stored name; null if nothing has changed.</returns>
+    public async Task<string?> AnnounceAsync(IndexSchema index, TableDefinition seen) =>
+        (await ReadUsableAsync(index.Table.Name).ConfigureAwait(false)).Revision == seen.Revision
+            ? await AddAsync(index, IndexState.Announced).ConfigureAwait(false)
+            : null;
 
     /// <summary>Changes an index's state, unless another program has done so since it was seen.</summary>
     /// <param name="next">Null removes the index.</param>
@@ -94,13 +83,152 @@ internal sealed class DefinitionEditor(ITransaction transaction, CancellationTok
         else
             definition.Indexes[index] = seen with { State = next.Value };
         await ReviseAsync(table, definition).ConfigureAwait(false);
+        await DeleteAsync(new TableKeys(table, definition.IsPartitioned).CheckpointOf(index, seen.Id))
+            .ConfigureAwait(false);
         if (next == IndexState.Purging && seen.Parent is not null)
             await UnlinkAsync(seen.Parent, $"{table}.{index}").ConfigureAwait(false);
     }
 
+    /// <summary>Makes filled indexes ready, and retires those that they replace.</summary>
+    /// <inheritdoc cref="IndexChange.ReplaceAsync" path="/param[@name='activate']|/returns"/>
+    public async Task<bool> SwitchAsync(
+        TableSchema table,
+        List<(string Name, IndexDefinition Seen)> built,
+        Func<TableDefinition, bool>? activate
+    )
+    {
+        var definition = await ReadUsableAsync(table.Name).ConfigureAwait(false);
+        var indexes = definition.Indexes;
+        if (
+            built.Exists(own => indexes.GetValueOrDefault(own.Name) != own.Seen)
+            || activate?.Invoke(definition) == false
+        )
+            return false;
+        foreach (var (name, seen) in built.Where(own => own.Seen.IsBeingBuilt))
+        {
+            foreach (
+                var (old, index) in definition
+                    .Named(TableDefinition.NameOf(name))
+                    .Where(old => old.Value.IsComplete)
+                    .ToList()
+            )
+                indexes[old] = index with { State = IndexState.Retiring };
+            indexes[name] = seen with { State = IndexState.Ready };
+            await DeleteAsync(table.Keys.CheckpointOf(name, seen.Id)).ConfigureAwait(false);
+        }
+
+        // Other builds have the entries of the records as they were before the migration.
+        foreach (var (name, index) in indexes.Where(index => activate is not null && index.Value.IsBeingBuilt).ToList())
+        {
+            indexes[name] = index with { Id = transaction.StartTimestamp, State = IndexState.Announced };
+            await DeleteAsync(table.Keys.CheckpointOf(name, index.Id)).ConfigureAwait(false);
+        }
+
+        await EndChangeAsync(table, definition).ConfigureAwait(false);
+        return true;
+    }
+
+    /// <inheritdoc cref="IndexChange.AbandonAsync"/>
+    public async Task AbandonAsync(TableSchema table, List<IndexSchema> building, bool isMigration)
+    {
+        var definition = await ReadUsableAsync(table.Name).ConfigureAwait(false);
+        foreach (var index in building)
+        {
+            var name = index.StoredName;
+            if (definition.Indexes.GetValueOrDefault(name) is not { IsBeingBuilt: true } stored)
+                continue;
+            await DeleteAsync(table.Keys.CheckpointOf(name, stored.Id)).ConfigureAwait(false);
+            if (definition.IsReplacement(name))
+                definition.Indexes[name] = stored with { State = IndexState.Draining };
+            else
+                await PutSamplesAsync(index, stored, definition, hasFailed: true).ConfigureAwait(false);
+        }
+
+        if (isMigration)
+            definition.RequiredMigration = definition.Migration;
+        await EndChangeAsync(table, definition).ConfigureAwait(false);
+    }
+
+    /// <summary>Takes back all changes of a table if their jobs have shown no sign of life.</summary>
+    /// <returns>False if nothing has changed.</returns>
+    public async Task<bool> AbandonIfStaleAsync(TableSchema table)
+    {
+        var end = await transaction.GetAsync(table.Keys.Heartbeat, cancellation).ConfigureAwait(false);
+        if (end is null || TupleKey.FromBytes(end).Get<ulong>(0) > transaction.ReadTimestamp)
+            return false;
+        var definition = await ReadUsableAsync(table.Name).ConfigureAwait(false);
+        foreach (var name in definition.Indexes.Keys.Where(definition.IsReplacement).ToList())
+            definition.Indexes[name] = definition.Indexes[name] with { State = IndexState.Draining };
+        definition.RequiredMigration = definition.Migration;
+        await EndChangeAsync(table, definition).ConfigureAwait(false);
+        return true;
+    }
+
+    /// <inheritdoc cref="IndexMatcher.UpdateSamplesAsync"/>
+    public async Task UpdateSamplesAsync(IndexMap map)
+    {
+        var definition = await ReadUsableAsync(map.Table.Name).ConfigureAwait(false);
+        foreach (var name in definition.Revision == map.Definition.Revision ? map.OutdatedSamples : [])
+        {
+            if (map.Stored.Find(stored => stored.Name == name) is { Schema: { } index } stored)
+                await PutSamplesAsync(index, stored.Definition, definition).ConfigureAwait(false);
+            else
+                await DeleteAsync(map.Table.Keys.SamplesOf(name)).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Gives an index samples without records if it has none, so that programs can tell that it was dropped.</summary>
+    public async Task EnsureSamplesAsync(string table, string index)
+    {
+        var definition = await ReadUsableAsync(table).ConfigureAwait(false);
+        var key = new TableKeys(table, definition.IsPartitioned).SamplesOf(index);
+        if (
+            definition.Indexes.GetValueOrDefault(index) is { } stored
+            && await transaction.GetAsync(key, cancellation).ConfigureAwait(false) is null
+        )
+            await transaction
+                .PutAsync(key, new IndexSamples(stored.Id, stored.Number, Form: 0, []).ToJson(), cancellation)
+                .ConfigureAwait(false);
+    }
+
+    /// <summary>Restores the references that a parent has forgotten. A build must then look for orphans.</summary>
+    public async Task RelinkAsync(string table, string parent)
+    {
+        var references = (await ReadAsync(table).ConfigureAwait(false))?.Indexes ?? [];
+        foreach (var (name, stored) in references.Where(own => own.Value.IsLive && own.Value.Parent == parent))
+        {
+            var wasForgotten = await LinkAsync(parent, $"{table}.{name}").ConfigureAwait(false);
+            if (!wasForgotten || stored.State == IndexState.Announced)
+                continue;
+            var child = await ReadUsableAsync(table).ConfigureAwait(false);
+            child.Indexes[name] = stored with { Id = transaction.StartTimestamp, State = IndexState.Building };
+            await ReviseAsync(table, child).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Removes a parent's links to the references of a name that its child doesn't have.</summary>
+    /// <returns>False if it had none.</returns>
+    public async Task<bool> ForgetAsync(string parent, string table, string reference)
+    {
+        var child = await ReadAsync(table).ConfigureAwait(false);
+        var hasChanged = false;
+        foreach (var link in (await ReadAsync(parent).ConfigureAwait(false))?.Children ?? [])
+        {
+            if (
+                link.Split('.', 2) is [var owner, var name]
+                && owner == table
+                && TableDefinition.NameOf(name) == reference
+                && child?.Indexes.ContainsKey(name) != true
+            )
+                hasChanged |= await UnlinkAsync(parent, link).ConfigureAwait(false);
+        }
+
+        return hasChanged;
+    }
+
     /// <summary>Tells a parent that a reference to it no longer exists.</summary>
     /// <returns>False if it knew of none.</returns>
-    public async Task<bool> UnlinkAsync(string parent, string reference)
+    private async Task<bool> UnlinkAsync(string parent, string reference)
     {
         if (
             await ReadAsync(parent).ConfigureAwait(false) is not { } definition
@@ -158,11 +286,11 @@ internal sealed class DefinitionEditor(ITransaction transaction, CancellationTok
         if (definition.Children.Find(child => !child.StartsWith($"{table}.", StringComparison.Ordinal)) is { } other)
             throw new TableDefinitionException(
                 $"table {table} cannot be dropped, because the reference {other} points to it: drop table "
-                    + $"{other.Split('.')[0]} first, or call this table's DropIndexAsync with \"{other}\""
+                    + $"{other.Split('.')[0]} first, or call this table's DropIndexAsync with \"{string.Join('.', other.Split('.')[..2])}\""
             );
         foreach (var (name, index) in definition.Indexes.Where(index => index.Value.Parent is not null))
             await UnlinkAsync(index.Parent!, $"{table}.{name}").ConfigureAwait(false);
-        var dropping = new TableDefinition { Format = TableDefinition.CurrentFormat, IsDropping = true };
+        var dropping = new TableDefinition { IsDropping = true };
         await ReviseAsync(table, dropping).ConfigureAwait(false);
     }
 
@@ -176,39 +304,107 @@ internal sealed class DefinitionEditor(ITransaction transaction, CancellationTok
         await ReviseAsync(table, definition).ConfigureAwait(false);
     }
 
-    private async Task DefineAsync(TableSchema table, int oldestForm)
+    /// <summary>Returns the oldest form whose records the program can read.</summary>
+    private static int OldestFormOf(TableSchema table)
     {
-        var migrations = table.Codec.Migrations.Where(migration => migration.Key > oldestForm);
-        var definition = new TableDefinition
-        {
-            Format = TableDefinition.CurrentFormat,
-            Key = table.KeyType.Name,
-            IsPartitioned = table.Keys.IsPartitioned,
-            Shape = table.ShapeFor(transaction.Serializer),
-            Migration = table.Codec.Newest,
-            RequiredMigration = table.Codec.Newest,
-            OldestForm = oldestForm,
-            Migrations = migrations.ToDictionary(migration => migration.Key, migration => $"{migration.Value}"),
-        };
-        await ReviseAsync(table.Name, definition).ConfigureAwait(false);
-        foreach (var reference in table.Children)
-            await RelinkAsync(reference.Table.Name, reference.Name, table.Name).ConfigureAwait(false);
+        var form = table.Codec.Newest;
+        while (table.Codec.Migrations.GetValueOrDefault(form) is { Steps.Count: > 0 })
+            form--;
+        return form;
     }
 
-    /// <summary>Restores a reference that its parent has forgotten. A build must then look for orphans.</summary>
-    private async Task RelinkAsync(string table, string reference, string parent)
+    private TableDefinition NewDefinition(TableSchema table, int form) =>
+        new()
+        {
+            Key = table.KeyType.Name,
+            IsPartitioned = table.Keys.IsPartitioned,
+            Shape = form == table.Codec.Newest ? table.ShapeFor(transaction.Serializer) : null,
+            Migration = form,
+            RequiredMigration = form,
+            OldestForm = form,
+        };
+
+    /// <summary>
+    /// Returns a definition with the oldest form that the program can write, because older releases may be running.
+    /// Null if it can write only its own.
+    /// </summary>
+    private TableDefinition? FindOlderForm(TableSchema table)
     {
-        var child = await ReadAsync(table).ConfigureAwait(false);
-        var stored = child?.Indexes.GetValueOrDefault(reference);
-        if (stored is not { State: <= IndexState.Ready } || stored.Parent != parent)
-            return;
-        var wasForgotten = await LinkAsync(parent, $"{table}.{reference}").ConfigureAwait(false);
-        if (!wasForgotten || stored.State == IndexState.Announced)
-            return;
-        child = await ReadUsableAsync(table).ConfigureAwait(false);
-        child.Indexes[reference] = stored with { Id = transaction.StartTimestamp, State = IndexState.Building };
-        await ReviseAsync(table, child).ConfigureAwait(false);
+        for (var form = OldestFormOf(table); form < table.Codec.Newest; form++)
+        {
+            var definition = NewDefinition(table, form);
+            var compatibility = new Compatibility(table, definition, transaction.Serializer);
+            if (compatibility is not { ReadError: null, PendingError: null })
+                continue;
+            definition.Shape = compatibility.Extend(timestamp: 0);
+            // Older releases have the removed members, under the names that earlier steps have changed.
+            var removed = new RecordShape();
+            foreach (var step in Enumerable.Reverse(table.Codec.StepsBetween(form, table.Codec.Newest)))
+                (step.Kind == StepKind.Remove ? step with { Kind = StepKind.Add } : step.Inverse)?.Apply(removed);
+            foreach (var (path, kind) in removed.Members)
+                definition.Shape.Members.TryAdd(path, kind);
+            return definition;
+        }
+
+        return null;
     }
+
+    private async Task DefineAsync(TableSchema table, TableDefinition definition)
+    {
+        await ReviseAsync(table.Name, definition).ConfigureAwait(false);
+        foreach (var child in table.Children.Select(reference => reference.Table.Name).Distinct())
+            await RelinkAsync(child, table.Name).ConfigureAwait(false);
+    }
+
+    /// <returns>The index's stored name.</returns>
+    private async Task<string> AddAsync(IndexSchema index, IndexState state)
+    {
+        var definition = await ReadUsableAsync(index.Table.Name).ConfigureAwait(false);
+        var name = index.Name;
+        for (var number = 2; definition.Indexes.ContainsKey(name); number++)
+            name = $"{index.Name}.{number}";
+        var stored = new IndexDefinition(
+            transaction.StartTimestamp,
+            state,
+            index.Type.Name,
+            index.IsUnique,
+            index.Parent?.Name,
+            index.IsCovering,
+            index.IsExpiry,
+            index.Version == 1 ? null : index.Version
+        );
+        definition.Indexes[name] = stored;
+        await ReviseAsync(index.Table.Name, definition).ConfigureAwait(false);
+        // Otherwise older programs could not read the samples.
+        if (definition.RequiredMigration == index.Table.Codec.Newest && index.Table.OwnSerializer is null)
+            await PutSamplesAsync(index.StoredAs(name), stored, definition).ConfigureAwait(false);
+        if (index.Parent is not null)
+            await LinkAsync(index.Parent.Name, index.StoredAs(name).Link).ConfigureAwait(false);
+        return name;
+    }
+
+    private Task PutSamplesAsync(
+        IndexSchema index,
+        IndexDefinition stored,
+        TableDefinition definition,
+        bool hasFailed = false
+    )
+    {
+        var samples = IndexSamples.Make(index, stored.Id, definition.Shape, transaction.Serializer) with
+        {
+            HasFailed = hasFailed,
+        };
+        return transaction.PutAsync(index.Table.Keys.SamplesOf(index.StoredName), samples.ToJson(), cancellation);
+    }
+
+    private async Task EndChangeAsync(TableSchema table, TableDefinition definition)
+    {
+        await ReviseAsync(table.Name, definition).ConfigureAwait(false);
+        if (!definition.IsChanging)
+            await DeleteAsync(table.Keys.Heartbeat).ConfigureAwait(false);
+    }
+
+    private Task DeleteAsync(TupleKey key) => transaction.DeleteAsync(key, cancellation);
 
     /// <returns>False if the parent knew the reference already.</returns>
     private async Task<bool> LinkAsync(string parent, string reference)

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 
@@ -23,8 +24,17 @@ internal readonly record struct IndexEntry(
     public string TooLongError =>
         $"record {Owner} has an entry of {Key.Length} bytes in {Index}, and the limit is {RequestLimits.MaxKeyBytes}";
 
+    public string MissingError => $"it lacks the value {Value} of record {Owner}";
+
     public string MissingParentError =>
         $"record {Owner} names the parent {Value} in {Index}, but table {Index.Parent!.Name} has no such record";
+
+    /// <summary>Returns the record to which a value under this entry's key points; null if there is none.</summary>
+    public TupleKey? OwnerIn(byte[]? stored) =>
+        stored is null ? null : Index.Section.OwnerOf(new Pair(Key.ToArray(), stored));
+
+    /// <summary>Returns whether a value under this entry's key belongs to its record.</summary>
+    public bool Is(byte[]? stored) => IsUnique ? OwnerIn(stored) == Owner : stored is not null;
 
     /// <summary>
     /// Returns the stored value. It is a tuple of the owner and the record if the index is covering, and of the owner
@@ -50,17 +60,43 @@ internal sealed class IndexSchema(
     bool isExpiry = false
 )
 {
+    private readonly ConcurrentDictionary<string, IndexSchema> _copies = [];
+
     public TableSchema Table => table;
 
     public TableSchema? Parent => parent;
 
     public string Name { get; } = TableSchema.CheckName(name);
 
-    public string FullName { get; } = $"{table.Name}.{name}";
+    /// <summary>Differs from the name in a copy from <see cref="StoredAs"/>.</summary>
+    public string StoredName { get; private set; } = name;
+
+    /// <summary>The original of such a copy; otherwise this one.</summary>
+    public IndexSchema Declared
+    {
+        get => field ?? this;
+        private set;
+    }
+
+    /// <summary>The name by which a parent knows the reference.</summary>
+    public string Link => $"{table.Name}.{StoredName}";
+
+    /// <inheritdoc cref="TikvIndex{T}.Version" path="/summary"/>
+    public int Version { get; set; } = 1;
+
+    /// <inheritdoc cref="TikvIndex{T}.Pending" path="/summary"/>
+    public bool IsPending { get; set; }
+
+    /// <summary>False if older releases may lack it, which must be able to use a new table too.</summary>
+    public bool IsCreatedWithTable =>
+        !IsPending && !table.Indexes.Exists(other => other.Name == Name && other.Version < Version);
+
+    public bool IsConstraint => IsUnique || parent is not null;
 
     public TupleType Type { get; } = new(valueType, $"index {table.Name}.{name}");
 
-    public TableSection Section { get; } = table.Keys.EntriesOf(name, spansPartitions: isExpiry || parent is not null);
+    public TableSection Section { get; private set; } =
+        table.Keys.EntriesOf(name, spansPartitions: isExpiry || parent is not null);
 
     /// <summary>Whether its values are the times at which the records expire.</summary>
     public bool IsExpiry => isExpiry;
@@ -72,7 +108,11 @@ internal sealed class IndexSchema(
 
     public bool Cascades { get; init; }
 
-    public override string ToString() => $"{(Parent is null ? "index" : "reference")} {FullName}";
+    public override string ToString() => $"{(Parent is null ? "index" : "reference")} {table.Name}.{Name}";
+
+    /// <summary>Returns the declaration with the keys of one of the <see cref="TableDefinition.Indexes"/>.</summary>
+    public IndexSchema StoredAs(string storedName) =>
+        storedName == Name ? Declared : _copies.GetOrAdd(storedName, Copy);
 
     /// <summary>Returns the stored keys of the entries in a range.</summary>
     /// <param name="partition">Encoded; empty if the index has none.</param>
@@ -109,16 +149,6 @@ internal sealed class IndexSchema(
             throw TableSchema.Unstable(ToString(), row.Key);
     }
 
-    /// <summary>Returns the primary key to which a stored entry points; null if it is malformed.</summary>
-    public TupleKey? OwnerOf(Pair entry)
-    {
-        var part =
-            entry.Value.Length == 0
-                ? Section.PartsOf(entry.Key)?.LastOrDefault()
-                : TupleEncoding.TryReadParts(entry.Value)?.FirstOrDefault();
-        return part is List<object?> { Count: > 0 } owner ? TupleKey.FromParts(owner) : null;
-    }
-
     /// <returns>The record that an entry holds; null if it holds none, or one that doesn't have this entry.</returns>
     public Row? ReadCopy(Pair entry, ITikvSerializer serializer) =>
         IsCovering && TupleEncoding.TryReadParts(entry.Value) is [List<object?> owner, byte[] record]
@@ -135,12 +165,12 @@ internal sealed class IndexSchema(
     /// <summary>Loads the records of as many of the first entries as a batch should hold, and at least one.</summary>
     /// <returns>The row of each of these; null if the record is absent, or doesn't have that entry.</returns>
     public async Task<List<Row?>> LoadFirstAsync(
-        IKeyReader reader,
+        IBoundedReader reader,
         IReadOnlyList<Pair> entries,
         CancellationToken cancellation
     )
     {
-        var owners = entries.Select(OwnerOf).ToList();
+        var owners = entries.Select(Section.OwnerOf).ToList();
         var keys = owners.OfType<TupleKey>().Distinct().ToList();
         var rows = await table.LoadFirstAsync(reader, keys, cancellation).ConfigureAwait(false);
         if (rows.Count < keys.Count)
@@ -159,7 +189,7 @@ internal sealed class IndexSchema(
     /// <returns>The row of each of the first entries; null if the transaction has moved on from it.</returns>
     /// <exception cref="UnreadableValueException">An entry doesn't match its record.</exception>
     public async Task<List<Row?>> LoadMatchingAsync(
-        IKeyReader reader,
+        IBoundedReader reader,
         IReadOnlyList<Pair> entries,
         Func<Task<ISnapshot>> snapshot,
         CancellationToken cancellation
@@ -172,12 +202,14 @@ internal sealed class IndexSchema(
             if (await stored.GetAsync(entry.Key, cancellation).ConfigureAwait(false) is not { } value)
                 continue;
             if (
-                await LoadFirstAsync(stored, [new Pair(entry.Key, value)], cancellation).ConfigureAwait(false) is [null]
+                await LoadFirstAsync(ReaderHandle.Open(stored), [new Pair(entry.Key, value)], cancellation)
+                    .ConfigureAwait(false)
+                is [null]
             )
                 throw new UnreadableValueException(
-                    $"{this} has an entry that doesn't match record {OwnerOf(entry)}, because its function has changed "
-                        + "or keys were written directly: call the index's VerifyAsync with repair, or the table's "
-                        + "MigrateAsync if a migration is not active yet",
+                    $"{this} has an entry that doesn't match record {Section.OwnerOf(entry)}. If its function has changed, "
+                        + $"declare it with Version({Version + 1}) and call its BuildAsync, or the table's MigrateAsync "
+                        + "if a migration is not active yet. If keys were written directly, call its VerifyAsync with repair",
                     entry.Key
                 );
         }
@@ -185,15 +217,27 @@ internal sealed class IndexSchema(
         return rows;
     }
 
-    private List<List<object?>> ValuesOf(Row row)
+    public List<List<object?>> ValuesOf(object record) => [.. valuesOf(record).Select(Type.Encode)];
+
+    /// <inheritdoc cref="EntriesOf" path="/exception"/>
+    public List<List<object?>> ValuesOf(Row row)
     {
         try
         {
-            return [.. valuesOf(row.Record).Select(Type.Encode)];
+            return ValuesOf(row.Record);
         }
         catch (Exception e)
         {
             throw new InvalidOperationException($"the function of {this} fails for record {row.Key}: {e.Message}", e);
         }
+    }
+
+    private IndexSchema Copy(string storedName)
+    {
+        var copy = (IndexSchema)MemberwiseClone();
+        copy.Declared = Declared;
+        copy.StoredName = storedName;
+        copy.Section = table.Keys.EntriesOf(storedName, spansPartitions: isExpiry || parent is not null);
+        return copy;
     }
 }

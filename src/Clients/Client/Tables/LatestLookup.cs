@@ -12,14 +12,19 @@ internal static class LatestLookup
     /// <returns>If the result is not certain, the caller has to use a snapshot.</returns>
     public static async Task<(bool IsCertain, Row? Row)> TryAsync(
         IClientReader client,
-        IndexSchema index,
+        IndexSchema declared,
         List<object?> value,
         CancellationToken cancellation
     )
     {
         var catalog = TableCatalog.Of(client);
-        // TiKV needs a timestamp for each get.
-        if (client.Context.IsTikv || catalog.FindForLatestReads(index) is not { } lease)
+        // TiKV needs a timestamp for each get, and an expiry needs one for its time.
+        if (client.Context.IsTikv || declared.Table.HasExpiry)
+            return (false, null);
+        if (
+            await catalog.FindForLatestReadsAsync(declared, cancellation).ConfigureAwait(false)
+            is not var (lease, index)
+        )
             return (false, null);
         TikvBytes key = index.Section.KeyOf(value);
         if (await client.GetAsync(key, cancellation).ConfigureAwait(false) is not { } stored)
@@ -27,7 +32,7 @@ internal static class LatestLookup
 
         var entry = new Pair(key.ToArray(), stored);
         var row = index.ReadCopy(entry, client.Serializer);
-        if (row is null && index.OwnerOf(entry) is { } owner)
+        if (row is null && index.Section.OwnerOf(entry) is { } owner)
         {
             var record = await client.GetAsync(index.Table.StoredKeyOf(owner), cancellation).ConfigureAwait(false);
             row = record is null ? null : index.ReadIfMatching(entry, owner, record, client.Serializer);

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
 using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Routing;
@@ -13,10 +14,20 @@ internal sealed class TableCatalog(TxnContext context)
     /// <summary>The tables whose definitions are being read in the background.</summary>
     private readonly ConcurrentDictionary<string, bool> _renewing = [];
 
+    private readonly ConditionalWeakTable<TableSchema, IndexMatcher> _matchers = [];
+
+    private volatile ClockReading? _clock;
+
     public TransactionClient Client { get; } = new(context);
 
     public static TableCatalog Of(ITransactionalReader reader) =>
         ReaderHandle.Open(reader).Context.GetLayer(static own => new TableCatalog(own));
+
+    /// <summary>The declarations that the program has used with this client.</summary>
+    public IEnumerable<TableSchema> Tables => _matchers.Select(known => known.Key);
+
+    public IndexMatcher MatcherOf(TableSchema table) =>
+        _matchers.GetOrAdd(table, static (own, catalog) => new(catalog, own), this);
 
     public Compatibility Compare(TableSchema table, DefinitionLease lease) =>
         table.CompareWith(lease.Definition, context.Options.Serializer);
@@ -57,40 +68,73 @@ internal sealed class TableCatalog(TxnContext context)
         _leases.TryGetValue(table, out var lease) && context.EstimatedTimestamp < lease.RenewalTime ? lease : null;
 
     /// <summary>Creates a table and those related to it, unless they exist.</summary>
-    public async Task CreateAsync(TableSchema table, CancellationToken cancellation)
+    /// <param name="activates">True to activate the table's migrations.</param>
+    public async Task CreateAsync(TableSchema table, CancellationToken cancellation, bool activates = false)
     {
         await context.StartReadAsync("creating a table", cancellation).ConfigureAwait(false);
         var tables = table.FindRelated();
         if (context.IsTikv && tables.Exists(related => related.Children.Count > 0))
             throw new InvalidRequestException("references need a cluster of TiKvActors: TiKV cannot validate reads");
-        await EditAsync(editor => editor.CreateAsync(tables), cancellation).ConfigureAwait(false);
+        await EditAsync(editor => editor.CreateAsync(tables, activates ? table : null), cancellation)
+            .ConfigureAwait(false);
     }
 
     /// <summary>
     /// Checks that a program can read a table's records. It needs no lease, because each record names its form. So an
     /// older definition will do, while a newer one is read in the background.
     /// </summary>
+    /// <returns>Null if the table doesn't exist.</returns>
     /// <exception cref="TableDefinitionException">It cannot.</exception>
-    public async ValueTask CheckReaderAsync(TableSchema table, ISnapshot? snapshot, CancellationToken cancellation)
+    public async ValueTask<TableDefinition?> CheckReaderAsync(
+        TableSchema table,
+        ISnapshot? snapshot,
+        CancellationToken cancellation
+    )
     {
+        // The health check looks at each table that has one.
+        MatcherOf(table);
         if (_leases.TryGetValue(table.Name, out var lease) && Compare(table, lease).ReadError is null)
         {
             if (context.EstimatedTimestamp >= lease.RenewalTime)
                 RenewInBackground(table.Name);
-            return;
+            return lease.Definition;
         }
 
         var reading = snapshot is null
             ? ReadLatestAsync(table.Name, cancellation)
             : ReadAsync(table.Name, snapshot, cancellation);
-        if (await reading.ConfigureAwait(false) is { } read)
-            Compare(table, read).CheckReader();
+        if (await reading.ConfigureAwait(false) is not { } read)
+            return null;
+        Compare(table, read).CheckReader();
+        return read.Definition;
     }
 
-    /// <summary>Checks that a program can query an index, and that the index is complete in a snapshot.</summary>
+    /// <summary>Returns what tells the expired records of a snapshot; null if the table's records don't expire.</summary>
+    public async ValueTask<Expiry?> FindExpiryAsync(
+        TableSchema table,
+        ISnapshot snapshot,
+        CancellationToken cancellation
+    )
+    {
+        var definition = await CheckReaderAsync(table, snapshot, cancellation).ConfigureAwait(false);
+        if (table.FindExpiry(definition) is not { } index)
+            return null;
+        // Timestamps stay ahead once a clock was ahead, so they alone would let records expire early.
+        var clock = _clock;
+        if (clock is null || snapshot.Timestamp > clock.ReadAt + DefinitionLease.Duration)
+        {
+            var call = await context.StartReadAsync("reading the clock", cancellation).ConfigureAwait(false);
+            clock = new((await context.GetClockAsync(call).ConfigureAwait(false)).Timeline, snapshot.Timestamp);
+            _clock = clock;
+        }
+
+        return new Expiry(index, DateTime.UnixEpoch.AddMilliseconds(clock.Timeline.TimeOf(snapshot.Timestamp)));
+    }
+
+    /// <summary>Returns the indexes of a snapshot. It trusts a cached definition only if an index is ready by it.</summary>
     /// <returns>Null if the table doesn't exist in the snapshot.</returns>
-    /// <exception cref="IndexNotReadyException">It is not complete.</exception>
-    public async ValueTask<DefinitionLease?> CheckReadyAsync(
+    /// <exception cref="TableDefinitionException">The program cannot query the table's indexes.</exception>
+    public async ValueTask<(DefinitionLease Lease, IndexMap Map)?> MapForQueryAsync(
         IndexSchema index,
         ISnapshot snapshot,
         CancellationToken cancellation
@@ -98,29 +142,34 @@ internal sealed class TableCatalog(TxnContext context)
     {
         var lease = _leases.GetValueOrDefault(index.Table.Name);
         var isCovered = lease?.FirstRead <= snapshot.Timestamp && snapshot.Timestamp < lease.End;
-        if (isCovered && IsReady(index, lease!))
-            return lease;
+        if (isCovered && await MapIfReadyAsync(index, lease!, cancellation).ConfigureAwait(false) is { } map)
+            return (lease!, map);
         lease = await ReadAsync(index.Table.Name, snapshot, cancellation).ConfigureAwait(false);
         if (lease is null)
             return null;
         Compare(index.Table, lease).CheckIndexUser();
-        return lease.Definition.Find(index) is { IsComplete: true }
-            ? lease
-            : throw IndexNotReadyException.Of($"{index}");
+        return (lease, await MatcherOf(index.Table).MapAsync(lease, cancellation).ConfigureAwait(false));
     }
 
     /// <summary>
-    /// Returns a lease by which an index is ready for reads without a timestamp; null if there is none. It must still
-    /// hold after them.
+    /// Returns an index as it is stored, with a lease by which it is ready for reads without a timestamp; null if there
+    /// is none. The lease must still hold after them.
     /// </summary>
-    public DefinitionLease? FindForLatestReads(IndexSchema index)
+    public async ValueTask<(DefinitionLease Lease, IndexSchema Index)?> FindForLatestReadsAsync(
+        IndexSchema index,
+        CancellationToken cancellation
+    )
     {
-        if (!_leases.TryGetValue(index.Table.Name, out var lease) || !IsReady(index, lease))
+        if (!_leases.TryGetValue(index.Table.Name, out var lease))
             return null;
         // If the lease has ended, the caller's snapshot renews it.
         if (lease.NeedsRenewalNow(context.Time) && context.EstimatedTimestamp < lease.End)
             RenewInBackground(index.Table.Name);
-        return lease.HoldsNow(context.Time) ? lease : null;
+        return
+            lease.HoldsNow(context.Time)
+            && await MapIfReadyAsync(index, lease, cancellation).ConfigureAwait(false) is { } map
+            ? (lease, map.RequireReady(index))
+            : null;
     }
 
     /// <returns>Null if the table doesn't exist.</returns>
@@ -167,6 +216,17 @@ internal sealed class TableCatalog(TxnContext context)
     public Task EditAsync(Func<DefinitionEditor, Task> edit, CancellationToken cancellation) =>
         RunAsync(transaction => edit(new DefinitionEditor(transaction, cancellation)), cancellation);
 
+    public async Task<T> EditAsync<T>(Func<DefinitionEditor, Task<T>> edit, CancellationToken cancellation)
+    {
+        T result = default!;
+        await RunAsync(
+                async transaction => result = await edit(new(transaction, cancellation)).ConfigureAwait(false),
+                cancellation
+            )
+            .ConfigureAwait(false);
+        return result;
+    }
+
     /// <summary>Runs a transaction of the catalog's own, which must be idempotent.</summary>
     public async Task RunAsync(Func<ITransaction, Task> body, CancellationToken cancellation)
     {
@@ -181,10 +241,17 @@ internal sealed class TableCatalog(TxnContext context)
         }
     }
 
-    private bool IsReady(IndexSchema index, DefinitionLease lease) =>
-        Compare(index.Table, lease) is { ReadError: null, PendingError: null }
-        && lease.Definition.Indexes.GetValueOrDefault(index.Name) is { IsComplete: true } stored
-        && stored.Matches(index);
+    private async ValueTask<IndexMap?> MapIfReadyAsync(
+        IndexSchema index,
+        DefinitionLease lease,
+        CancellationToken cancellation
+    )
+    {
+        if (Compare(index.Table, lease) is not { ReadError: null, PendingError: null })
+            return null;
+        var map = await MatcherOf(index.Table).MapAsync(lease, cancellation).ConfigureAwait(false);
+        return map.FindReady(index) is null ? null : map;
+    }
 
     /// <summary>A cancelled Delay would continue on another thread, which a simulation cannot replay.</summary>
     private Task DelayAsync(TimeSpan time, CancellationToken cancellation) =>
@@ -254,4 +321,6 @@ internal sealed class TableCatalog(TxnContext context)
             RequestedAt = newer.RequestedAt ?? older.RequestedAt,
         };
     }
+
+    private sealed record ClockReading(Timeline Timeline, ulong ReadAt);
 }

@@ -33,6 +33,7 @@ internal enum IndexState
 /// <param name="Id">The timestamp at which the index was added. It differs for an index that is built again.</param>
 /// <param name="Type">The <see cref="TupleType.Name"/> of its values.</param>
 /// <param name="Parent">The table to which a reference points; null for other indexes.</param>
+/// <param name="Version">Null for version 1, which format 1 can store.</param>
 internal sealed record IndexDefinition(
     ulong Id,
     IndexState State,
@@ -40,14 +41,42 @@ internal sealed record IndexDefinition(
     bool IsUnique,
     string? Parent = null,
     bool IsCovering = false,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool IsExpiry = false
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool IsExpiry = false,
+    int? Version = null
 )
 {
+    /// <summary>Its <see cref="IndexSchema.Version"/>.</summary>
+    internal int Number => Version ?? 1;
+
     internal bool AddsEntries => State is IndexState.Building or IndexState.Ready or IndexState.Retiring;
 
     internal bool IsComplete => State is IndexState.New or IndexState.Ready;
 
     internal bool IsBeingBuilt => State is IndexState.Announced or IndexState.Building;
+
+    /// <summary>False once a drop has begun.</summary>
+    internal bool IsLive => IsComplete || IsBeingBuilt;
+
+    /// <summary>Null if the next step removes it.</summary>
+    internal IndexState? NextStateOfDrop =>
+        State switch
+        {
+            IndexState.New or IndexState.Ready => IndexState.Retiring,
+            IndexState.Draining => IndexState.Purging,
+            IndexState.Purging => null,
+            _ => IndexState.Draining,
+        };
+
+    public TableSection SectionOf(TableKeys keys, string storedName) =>
+        keys.EntriesOf(storedName, spansPartitions: IsExpiry || Parent is not null);
+
+    /// <returns>How a declaration differs from the stored index; null if nothing shows a difference.</returns>
+    public string? FindDifference(IndexSchema index, IndexSamples? samples, ITikvSerializer serializer)
+    {
+        if (!Matches(index))
+            return $"it has the values {Type}, and another type, uniqueness, covering or parent";
+        return samples?.Id == Id ? samples.FindDifference(index, serializer) : null;
+    }
 
     public bool Matches(IndexSchema index) =>
         Type == index.Type.Name
@@ -63,10 +92,11 @@ internal sealed record IndexDefinition(
 /// </summary>
 internal sealed class TableDefinition
 {
-    public const int CurrentFormat = 1;
-
-    /// <summary>The layout of the table's keys and values. 0 if the table has no usable definition.</summary>
-    public int Format { get; init; }
+    /// <summary>
+    /// The layout of the table's keys and values. It is 2 while an index has a version or another stored name, and
+    /// otherwise 1, so that older clients can use the table.
+    /// </summary>
+    public int Format => Indexes.Any(index => index.Key.Contains('.') || index.Value.Version is not null) ? 2 : 1;
 
     /// <summary>Changes whenever writers have to behave differently. It has no order.</summary>
     public ulong Revision { get; set; }
@@ -92,7 +122,7 @@ internal sealed class TableDefinition
     /// <summary>The number of the newest active migration, whose form programs write; 0 if none.</summary>
     public int Migration { get; set; }
 
-    /// <summary>Programs without this migration are refused. It becomes active one lease later.</summary>
+    /// <summary>Programs without this migration cannot write. It becomes active once the indexes are checked.</summary>
     public int RequiredMigration { get; set; }
 
     /// <summary>All records have at least the form of this migration, so programs need only the later ones.</summary>
@@ -101,9 +131,13 @@ internal sealed class TableDefinition
     /// <summary>The steps of the active migrations after <see cref="OldestForm"/>.</summary>
     public Dictionary<int, string> Migrations { get; set; } = [];
 
+    /// <summary>
+    /// The indexes by their stored names. One that is built beside another of its name gets a free one, such as
+    /// <c>email.2</c>, and keeps it. At most one of a name is complete.
+    /// </summary>
     public Dictionary<string, IndexDefinition> Indexes { get; set; } = [];
 
-    /// <summary>The full names of the references to this table.</summary>
+    /// <summary>The references to this table: see <see cref="IndexSchema.Link"/>.</summary>
     public List<string> Children { get; set; } = [];
 
     /// <summary>The keys of records that get no new children until a timestamp, so that a deletion can win.</summary>
@@ -112,8 +146,14 @@ internal sealed class TableDefinition
     /// <summary>Why no program can use the table; null if one can.</summary>
     internal string? Defect { get; private set; }
 
-    /// <summary>True if the table has keys, but someone has deleted its definition.</summary>
+    /// <summary>True if the table has keys, but someone has deleted its definition, or that is of no format.</summary>
     internal bool IsLost { get; private init; }
+
+    /// <summary>The names of the indexes in a definition without a format; otherwise null.</summary>
+    internal List<string>? FormerIndexes { get; private init; }
+
+    /// <summary>True from the first step of a migration or of an index's replacement until the switch.</summary>
+    internal bool IsChanging => RequiredMigration > Migration || Indexes.Keys.Any(IsReplacement);
 
     internal bool IsWritable => !Indexes.Values.Any(index => index.State == IndexState.New);
 
@@ -147,52 +187,42 @@ internal sealed class TableDefinition
         };
     }
 
-    /// <returns>Null if writers ignore the index.</returns>
-    /// <exception cref="TableDefinitionException">The program declares the index differently.</exception>
-    public IndexDefinition? Find(IndexSchema index)
-    {
-        if (!Indexes.TryGetValue(index.Name, out var stored) || stored.State == IndexState.Purging)
-            return null;
-        return stored.Matches(index)
-            ? stored
-            : throw new TableDefinitionException(
-                $"{index} exists with the values {stored.Type}, and with another type, uniqueness, covering or parent "
-                    + "than this program declares: give the new one another name, or drop the old one first"
-            );
-    }
+    /// <summary>Returns the name that programs declare for a stored name.</summary>
+    public static string NameOf(string storedName) => storedName.Split('.')[0];
 
-    /// <exception cref="TableDefinitionException">The program's writes would leave an index wrong.</exception>
-    public void CheckIndexes(TableSchema table)
-    {
-        foreach (var (name, stored) in Indexes)
-        {
-            if (stored.State != IndexState.Purging && !table.Indexes.Exists(index => index.Name == name))
-                throw Undeclared($"write table {table.Name}", stored.Parent is null ? "index" : "reference", name);
-        }
-    }
+    public static string UndeclaredError(string action, string kind, string name) =>
+        $"this program cannot {action}, because it doesn't declare the {kind} {name}: "
+        + $"deploy a version that does, or call the table's DropIndexAsync with \"{name}\"";
 
-    /// <summary>Returns the references that a deletion must follow.</summary>
-    /// <exception cref="TableDefinitionException">The program doesn't know one of them.</exception>
-    public List<IndexSchema> ChildrenOf(TableSchema table) =>
-        Children.ConvertAll(name =>
-            table.Children.Find(reference => reference.FullName == name)
-            ?? throw Undeclared($"delete from table {table.Name}", "reference", name)
-        );
+    public IEnumerable<KeyValuePair<string, IndexDefinition>> Named(string name) =>
+        Indexes.Where(index => NameOf(index.Key) == name);
+
+    public IndexDefinition? FindComplete(string name) =>
+        Named(name).FirstOrDefault(index => index.Value.IsComplete).Value;
+
+    public bool HasLive(string name) => Named(name).Any(index => index.Value.IsLive);
+
+    /// <summary>Returns whether an index is being built beside a complete one.</summary>
+    public bool IsReplacement(string storedName) =>
+        Indexes[storedName].IsBeingBuilt && FindComplete(NameOf(storedName)) is not null;
 
     private static TableDefinition Parse(string table, Pair stored)
     {
         try
         {
-            if (JsonNode.Parse(stored.Value) is JsonObject json && !json.ContainsKey("format"))
+            var json = JsonNode.Parse(stored.Value) as JsonObject ?? throw new JsonException("it is no object");
+            if (!json.ContainsKey("format"))
                 return new TableDefinition
                 {
+                    IsLost = true,
+                    FormerIndexes = [.. (json["indexes"] as JsonObject ?? []).Select(index => index.Key)],
                     Defect =
-                        $"table {table} has the format of a preview before 1.0.0-rc.2: read its records with the "
-                        + "program that wrote them, call TikvTables.DropAsync, and insert them again",
+                        $"table {table} has the format of a release before 1.0.0-rc.2: stop that release, and call "
+                        + "the table's MigrateAsync, which keeps its records, indexes and references",
                 };
-            var definition = JsonSerializer.Deserialize(stored.Value, TableJson.Default.TableDefinition);
-            if (definition?.Format != CurrentFormat)
-                throw new JsonException($"it has the format {definition?.Format}");
+            if ($"{json["format"]}" is not ("1" or "2"))
+                throw new JsonException($"it has the format {json["format"]}");
+            var definition = json.Deserialize(TableJson.Default.TableDefinition)!;
             if (definition.IsDropping)
                 definition.Defect = $"table {table} is being dropped: to finish that, call TikvTables.DropAsync";
             return definition;
@@ -203,12 +233,6 @@ internal sealed class TableDefinition
             throw new UnreadableValueException(message, stored.Key, e);
         }
     }
-
-    private static TableDefinitionException Undeclared(string action, string kind, string name) =>
-        new(
-            $"this program cannot {action}, because it doesn't declare the {kind} {name}: "
-                + $"deploy a version that does, or call the table's DropIndexAsync with \"{name}\""
-        );
 }
 
 /// <summary>Refuses unknown members, because a newer client may have added a rule that writers must follow.</summary>

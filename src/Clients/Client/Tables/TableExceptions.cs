@@ -50,7 +50,7 @@ public sealed class IndexNotReadyException(string message) : TikvException(messa
 {
     internal static IndexNotReadyException Of(string index) =>
         new(
-            $"{index} is not ready, because it is newer than its table or was dropped: "
+            $"{index} is not ready, because it is newer than its table, or was dropped or replaced: "
                 + "once all programs declare it, call its BuildAsync, and wait for that to finish"
         );
 }
@@ -58,7 +58,7 @@ public sealed class IndexNotReadyException(string message) : TikvException(messa
 /// <summary>A build or a repair is unfinished, because records break the rule of the index.</summary>
 public sealed class IndexBuildException(string index, TableReport report)
     : TikvException(
-        $"{index} is incomplete: correct or delete these records and repeat this call, or drop the index. "
+        $"{index} cannot be built: correct or delete these records, and repeat this call. "
             + $"Violations: {report.ViolationCount}"
             + string.Concat(report.Violations.Take(10).Select(violation => $"\n  {violation.Message}"))
     )

@@ -1,4 +1,6 @@
 using System.Runtime.CompilerServices;
+using TiKvActors.Client.Reads;
+using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Client.Tables;
 
@@ -9,7 +11,7 @@ internal readonly record struct StoredEntry(IndexSchema Index, Pair Pair)
     public TupleKey Value => Index.Section.Parse(Pair.Key)!.Value;
 
     /// <summary>The primary key of the record.</summary>
-    public TupleKey Owner => Index.OwnerOf(Pair)!.Value;
+    public TupleKey Owner => Index.Section.OwnerOf(Pair)!.Value;
 }
 
 /// <summary>Reads the records of a table, by their keys or through an index. Immutable.</summary>
@@ -21,11 +23,14 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
     private const int FirstBatchEntries = 32;
     private const int MaxBatchEntries = 256;
 
+    /// <summary>A count of fewer records that may expire reads them. A larger one reads the expired ones.</summary>
+    private const int SmallCount = 256;
+
     public async Task<Row?> GetAsync(ITransactionalReader reader, TupleKey key, CancellationToken cancellation)
     {
         using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
         var value = await view.GetAsync(table.StoredKeyOf(key), cancellation).ConfigureAwait(false);
-        return value is null ? null : table.Read(key, value, view.Serializer);
+        return value is null ? null : view.Visible(table.Read(key, value, view.Serializer));
     }
 
     public async Task<IReadOnlyList<T?>> BatchGetAsync(
@@ -36,7 +41,7 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
     {
         using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
         var rows = await table.LoadAsync(view, keys, cancellation).ConfigureAwait(false);
-        return rows.ConvertAll(row => (T?)row?.Record);
+        return rows.ConvertAll(row => (T?)view.Visible(row)?.Record);
     }
 
     public async Task<T?> LockAsync(
@@ -49,7 +54,7 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
         using var view = await OpenAsync(transaction, cancellation).ConfigureAwait(false);
         var own = TableTransaction.Of(transaction).Transaction;
         var value = await own.LockAsync(table.StoredKeyOf(key), wait, cancellation).ConfigureAwait(false);
-        return (T?)(value is null ? null : table.Read(key, value, view.Serializer))?.Record;
+        return (T?)(value is null ? null : view.Visible(table.Read(key, value, view.Serializer)))?.Record;
     }
 
     /// <summary>Returns the record that has a value of a unique index.</summary>
@@ -68,7 +73,7 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
         if (await view.GetAsync(key, cancellation).ConfigureAwait(false) is not { } entry)
             return null;
         var rows = await view.LoadFirstAsync([new Pair(key.ToArray(), entry)], cancellation).ConfigureAwait(false);
-        return (T?)rows[0]?.Record;
+        return (T?)view.Visible(rows[0])?.Record;
     }
 
     public async IAsyncEnumerable<T> ScanAsync(
@@ -94,7 +99,23 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
     )
     {
         using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
-        var page = await view.ScanPageAsync(KeysOf(view, range), token, options, cancellation).ConfigureAwait(false);
+        var keys = KeysOf(view, range);
+        if (view.Expiry is not null)
+        {
+            var (visible, next) = await ContinuationToken
+                .PageAsync(
+                    keys,
+                    token,
+                    options,
+                    (rest, more) => ScanRowsAsync(view, rest, more, isMixed: false, cancellation),
+                    found => found.Key,
+                    cancellation
+                )
+                .ConfigureAwait(false);
+            return new Page<T>([.. visible.Select(found => (T)found.Row.Record)], next);
+        }
+
+        var page = await view.ScanPageAsync(keys, token, options, cancellation).ConfigureAwait(false);
         var records = new List<T>();
         for (List<Pair> rest = [.. page.Items]; rest.Count > 0; )
         {
@@ -114,7 +135,35 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
     )
     {
         using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
-        return await view.CountAsync(KeysOf(view, range), limit, cancellation).ConfigureAwait(false);
+        var keys = KeysOf(view, range);
+        if (view.Expiry is null)
+            return await view.CountAsync(keys, limit, cancellation).ConfigureAwait(false);
+        if (await TryCountExpiredAsync(view, keys, limit, cancellation).ConfigureAwait(false) is not { } expired)
+            return await ScanRowsAsync(view, keys, new() { Limit = limit }, isMixed: false, cancellation)
+                .LongCountAsync(cancellation)
+                .ConfigureAwait(false);
+        var all = await view.CountAsync(
+                keys,
+                limit + expired is < int.MaxValue and { } sum ? (int)sum : null,
+                cancellation
+            )
+            .ConfigureAwait(false);
+        return Math.Min(all - expired, limit ?? long.MaxValue);
+    }
+
+    /// <summary>Returns whether the index can be queried in the reader's snapshot.</summary>
+    public async Task<bool> IsReadyAsync(ITransactionalReader reader, CancellationToken cancellation)
+    {
+        var own = ReaderHandle.Open(reader);
+        var catalog = TableCatalog.Of(own);
+        using var latest = own is { Transaction: null, AsSnapshot: null }
+            ? await catalog.Client.SnapshotAsync(cancellation).ConfigureAwait(false)
+            : null;
+        var snapshot = latest
+            ?? own.AsSnapshot
+            ?? await own.Transaction!.FixSnapshotAsync(cancellation).ConfigureAwait(false);
+        var found = await catalog.MapForQueryAsync(index!, snapshot, cancellation).ConfigureAwait(false);
+        return found is var (_, map) ? map.FindReady(index!) is not null : index!.IsCreatedWithTable;
     }
 
     /// <summary>Returns the first entries of a range, without reading their records.</summary>
@@ -144,6 +193,42 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
     private KeyRange KeysOf(TableReader view, TupleRange? range) =>
         view.Index?.KeysOf(range, Partition) ?? table.KeysOf(range);
 
+    /// <summary>Counts the keys of a range that belong to expired records; null if a scan of it is better.</summary>
+    private async Task<long?> TryCountExpiredAsync(
+        TableReader view,
+        KeyRange keys,
+        int? limit,
+        CancellationToken cancellation
+    )
+    {
+        // The reads of a transaction could see different writes of its own.
+        if (view.Snapshot is not { } snapshot || limit <= SmallCount)
+            return null;
+        var byExpiry = new TableQuery<T>(table, view.Expiry!.Index, partition: []);
+        if (
+            await view.CountAsync(keys, SmallCount, cancellation).ConfigureAwait(false) < SmallCount
+            || !await byExpiry.IsReadyAsync(snapshot, cancellation).ConfigureAwait(false)
+        )
+            return null;
+        using var all = await byExpiry.OpenAsync(snapshot, cancellation).ConfigureAwait(false);
+        all.ShowExpired();
+        var count = 0L;
+        var expired = byExpiry.ScanRowsAsync(
+            all,
+            byExpiry.KeysOf(all, view.Expiry.Expired),
+            options: null,
+            isMixed: false,
+            cancellation
+        );
+        await foreach (var (_, row) in expired.ConfigureAwait(false))
+        {
+            var own = view.Index?.EntriesOf(row).ConvertAll(entry => entry.Key) ?? [table.StoredKeyOf(row.Key)];
+            count += own.Count(key => RegionKeys.Contains(keys.Start.Span, keys.End.Span, key.Span));
+        }
+
+        return count;
+    }
+
     /// <summary>Returns each record with the key of the record or the entry.</summary>
     /// <param name="isMixed">True if the range has entries between its records.</param>
     private async IAsyncEnumerable<(byte[] Key, Row Row)> ScanRowsAsync(
@@ -157,7 +242,11 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
         options ??= new ScanOptions();
         options.Check(keys.Start.Span, keys.End.Span);
         var left = options.Limit ?? long.MaxValue;
-        var pairs = view.ScanAsync(keys, isMixed ? options with { Limit = null } : options, cancellation);
+        var pairs = view.ScanAsync(
+            keys,
+            isMixed || view.Expiry is not null ? options with { Limit = null } : options,
+            cancellation
+        );
         await using var cursor = (isMixed ? pairs.Where(table.Keys.Records.Contains) : pairs)
             .ConfigureAwait(false)
             .GetAsyncEnumerator();
@@ -165,7 +254,7 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
         for (var count = FirstBatchEntries; ; count = MaxBatchEntries)
         {
             // Records need no further request, so they are returned one by one.
-            var wanted = index is null ? 1 : Math.Min(count, left);
+            var wanted = index is null ? 1 : count;
             var bytes = batch.Sum(pair => (long)pair.Value.Length);
             while (batch.Count < wanted && bytes < TableJob.MaxBatchBytes && await cursor.MoveNextAsync())
             {
@@ -178,7 +267,7 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
             var rows = await view.LoadFirstAsync(batch, cancellation).ConfigureAwait(false);
             for (var i = 0; i < rows.Count; i++)
             {
-                if (rows[i] is not { } row)
+                if (view.Visible(rows[i]) is not { } row)
                     continue;
                 yield return (batch[i].Key, row);
                 if (--left == 0)

@@ -8,7 +8,7 @@ namespace TiKvActors.Client.Tables;
 /// The keys as one read of a table sees them. A query reads entries and then records, and both steps must see the same
 /// state: one snapshot, and only those writes of its transaction that were called before it.
 /// </summary>
-internal sealed class TableReader(IClientReader source, TableSchema table) : IKeyReader, IDisposable
+internal sealed class TableReader(IClientReader source, TableSchema table) : IBoundedReader, IDisposable
 {
     private IClientReader _source = source;
     private ISnapshot? _ownSnapshot;
@@ -22,8 +22,17 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IKe
 
     public ITikvSerializer Serializer => _source.Serializer;
 
-    /// <summary>The index that is queried; null for a read of records.</summary>
+    /// <summary>The index that is queried, as it is stored; null for a read of records.</summary>
     public IndexSchema? Index { get; private set; }
+
+    /// <summary>Null unless the table's records expire.</summary>
+    public Expiry? Expiry { get; private set; }
+
+    /// <summary>Null in a transaction, and for a read of the latest records.</summary>
+    public ISnapshot? Snapshot => _source.AsSnapshot;
+
+    /// <summary>Returns a record, unless it has expired.</summary>
+    public Row? Visible(Row? row) => Expiry?.Covers(row) == true ? null : row;
 
     /// <param name="index">The index that must be ready; null for a read of records.</param>
     public static async ValueTask<TableReader> OpenAsync(
@@ -57,7 +66,7 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IKe
         CancellationToken cancellationToken
     ) => WithOriginalsAsync(keys, _source.BatchGetAsync(keys, cancellationToken));
 
-    Task<IReadOnlyList<byte[]?>> IKeyReader.BatchGetFirstAsync(
+    Task<IReadOnlyList<byte[]?>> IBoundedReader.BatchGetFirstAsync(
         IReadOnlyList<TikvBytes> keys,
         CancellationToken cancellationToken
     ) => WithOriginalsAsync(keys, _source.BatchGetFirstAsync(keys, cancellationToken));
@@ -91,11 +100,12 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IKe
                 return copies;
         }
 
-        return await index.LoadMatchingAsync(this, pairs, FixSnapshotAsync, cancellation).ConfigureAwait(false);
-
-        Task<ISnapshot> FixSnapshotAsync() =>
-            _transaction?.Transaction.FixSnapshotAsync(cancellation) ?? Task.FromResult(_source.AsSnapshot!);
+        return await index
+            .LoadMatchingAsync(this, pairs, () => FixSnapshotAsync(cancellation), cancellation)
+            .ConfigureAwait(false);
     }
+
+    public void ShowExpired() => Expiry = null;
 
     public void Dispose()
     {
@@ -106,7 +116,6 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IKe
 
     private async ValueTask PrepareAsync(IndexSchema? index, CancellationToken cancellation)
     {
-        Index = index;
         var catalog = TableCatalog.Of(_source);
         var transaction = _source.Transaction;
         using var running = transaction?.StartCall();
@@ -115,24 +124,36 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IKe
             _transaction = TableTransaction.Of(transaction);
             _head = await _transaction.EnterAsync(cancellation).ConfigureAwait(false);
         }
+        else if (Snapshot is null && (index is not null || table.HasExpiry))
+        {
+            _ownSnapshot = await catalog.Client.SnapshotAsync(cancellation).ConfigureAwait(false);
+            _source = ReaderHandle.Open(_ownSnapshot);
+        }
 
         if (index is null)
         {
-            await catalog.CheckReaderAsync(table, _source.AsSnapshot, cancellation).ConfigureAwait(false);
+            await catalog.CheckReaderAsync(table, Snapshot, cancellation).ConfigureAwait(false);
         }
         else if (_transaction is not null)
         {
             _transaction.Replacing += KeepOriginal;
-            await _transaction.CheckReadyAsync(index, cancellation).ConfigureAwait(false);
+            Index = await _transaction.CheckReadyAsync(index, cancellation).ConfigureAwait(false);
         }
         else
         {
-            if (_source.AsSnapshot is null)
-                _ownSnapshot = await catalog.Client.SnapshotAsync(cancellation).ConfigureAwait(false);
-            _source = ReaderHandle.Open(_ownSnapshot ?? (ITransactionalReader)_source);
-            await catalog.CheckReadyAsync(index, _source.AsSnapshot!, cancellation).ConfigureAwait(false);
+            var found = await catalog.MapForQueryAsync(index, Snapshot!, cancellation).ConfigureAwait(false);
+            Index = found?.Map.RequireReady(index) ?? index;
+        }
+
+        if (table.HasExpiry)
+        {
+            var snapshot = await FixSnapshotAsync(cancellation).ConfigureAwait(false);
+            Expiry = await catalog.FindExpiryAsync(table, snapshot, cancellation).ConfigureAwait(false);
         }
     }
+
+    private Task<ISnapshot> FixSnapshotAsync(CancellationToken cancellation) =>
+        _transaction?.Transaction.FixSnapshotAsync(cancellation) ?? Task.FromResult(Snapshot!);
 
     private async Task<IReadOnlyList<byte[]?>> WithOriginalsAsync(
         IReadOnlyList<TikvBytes> keys,

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using System.Text.Json.Serialization.Metadata;
 
 namespace TiKvActors.Client.Tables;
 
@@ -24,6 +25,12 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
 
     public List<IndexSchema> Indexes { get; } = [];
 
+    /// <summary>The highest version of each index.</summary>
+    public IEnumerable<IndexSchema> NewestIndexes =>
+        Indexes.GroupBy(index => index.Name).Select(versions => versions.MaxBy(index => index.Version)!);
+
+    public bool HasExpiry { get; private set; }
+
     /// <summary>The references whose parent this table is.</summary>
     public List<IndexSchema> Children { get; } = [];
 
@@ -42,10 +49,21 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
     {
         ThrowIfInUse(index.ToString());
         index.Parent?.ThrowIfInUse(index.ToString());
-        if (Indexes.Exists(other => other.Name == index.Name))
-            throw new ArgumentException($"{index} is declared twice");
+        HasExpiry |= index.IsExpiry;
         Indexes.Add(index);
         index.Parent?.Children.Add(index);
+    }
+
+    public IndexSchema? FindIndex(string name, int version) =>
+        Indexes.Find(index => index.Name == name && index.Version == version);
+
+    /// <summary>Returns the version of the expiry that is in force; null if the records don't expire.</summary>
+    /// <param name="definition">Null if the table doesn't exist.</param>
+    public IndexSchema? FindExpiry(TableDefinition? definition)
+    {
+        var declared = Indexes.FindAll(index => index.IsExpiry);
+        return declared.Find(index => definition?.FindComplete(index.Name)?.Number == index.Version)
+            ?? declared.Find(index => index.IsCreatedWithTable);
     }
 
     public void ThrowIfInUse(string declaration)
@@ -63,7 +81,7 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
         List<TableSchema> tables = [this];
         for (var i = 0; i < tables.Count; i++)
         {
-            tables[i]._isInUse = true;
+            tables[i].BeginUse();
             var parents = tables[i].Indexes.Select(index => index.Parent).OfType<TableSchema>();
             var children = tables[i].Children.Select(reference => reference.Table);
             tables.AddRange([.. parents.Concat(children).Except(tables)]);
@@ -77,7 +95,7 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
     {
         if (_compatibilities.TryGetValue(definition, out var known))
             return known;
-        _isInUse = true;
+        BeginUse();
         return _compatibilities.GetOrAdd(definition, new Compatibility(this, definition, serializer));
     }
 
@@ -86,7 +104,9 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
     public RecordShape? ShapeFor(ITikvSerializer serializer)
     {
         serializer = OwnSerializer ?? serializer;
-        var shape = serializer is JsonTikvSerializer json ? _shapes.GetOrAdd(json, ReadShape) : null;
+        var shape = serializer is JsonTikvSerializer json
+            ? _shapes.GetOrAdd(json, own => ShapeReader.Read(ContractOf(own)))
+            : null;
         if (Codec.Newest > 0 && shape?.KindOf("") != "object")
             throw new InvalidOperationException(
                 $"the migrations of table {Name} need a JsonTikvSerializer, and a class without a custom converter"
@@ -145,8 +165,7 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
         serializer = OwnSerializer ?? serializer;
         try
         {
-            var json = serializer is JsonTikvSerializer ? Codec.Upgrade(value, Codec.Newest, serializer) : value;
-            var record = Deserialize(json, serializer);
+            var record = Parse(value, serializer);
             var ownKey = KeyOf(record);
             return ownKey == key
                 ? new Row(key, record, value)
@@ -162,6 +181,13 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
             );
         }
     }
+
+    /// <summary>Reads a stored value, and lets the errors of the class and the migrations pass.</summary>
+    public object Parse(byte[] value, ITikvSerializer serializer) =>
+        Deserialize(
+            serializer is JsonTikvSerializer ? Codec.Upgrade(value, Codec.Newest, serializer) : value,
+            serializer
+        );
 
     /// <summary>Reads the records among stored pairs, and ignores those of other sections.</summary>
     public IEnumerable<Row> ReadAll(IEnumerable<Pair> pairs, ITikvSerializer serializer)
@@ -182,13 +208,19 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
 
     /// <summary>Loads as many of the first records as a batch should hold, and at least one.</summary>
     /// <inheritdoc cref="LoadAsync" path="/returns"/>
-    public async Task<List<Row?>> LoadFirstAsync(IKeyReader reader, List<TupleKey> keys, CancellationToken cancellation)
+    public async Task<List<Row?>> LoadFirstAsync(
+        IBoundedReader reader,
+        List<TupleKey> keys,
+        CancellationToken cancellation
+    )
     {
         var values = await reader.BatchGetFirstAsync(keys.ConvertAll(StoredKeyOf), cancellation).ConfigureAwait(false);
         return ReadAll(keys, values, reader.Serializer);
     }
 
     public byte[] Serialize(object record, ITikvSerializer serializer) => Serialize(record, serializer, out _);
+
+    public abstract JsonTypeInfo ContractOf(JsonTikvSerializer serializer);
 
     protected abstract TupleKey KeyOf(object record);
 
@@ -197,7 +229,12 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
 
     protected abstract object Deserialize(byte[] value, ITikvSerializer serializer);
 
-    protected abstract RecordShape ReadShape(JsonTikvSerializer serializer);
+    private void BeginUse()
+    {
+        if (!_isInUse && Indexes.Find(index => FindIndex(index.Name, index.Version) != index) is { } twice)
+            throw new ArgumentException($"{twice} is declared twice: give the newer one a higher Version");
+        _isInUse = true;
+    }
 
     private List<Row?> ReadAll(List<TupleKey> keys, IReadOnlyList<byte[]?> values, ITikvSerializer serializer) =>
         [.. keys.Zip(values, (key, value) => value is null ? null : Read(key, value, serializer))];
@@ -212,6 +249,8 @@ internal sealed class TableSchema<T, TKey>(string name, Func<T, TKey> keyOf, boo
 
     public TupleKey Encode(TKey key) => TupleKey.FromParts(KeyType.Encode(key));
 
+    public override JsonTypeInfo ContractOf(JsonTikvSerializer serializer) => serializer.TypeInfo<T>();
+
     protected override TupleKey KeyOf(object record) => Encode(keyOf((T)record));
 
     protected override byte[] Serialize(object record, ITikvSerializer serializer, out object? copy)
@@ -224,7 +263,4 @@ internal sealed class TableSchema<T, TKey>(string name, Func<T, TKey> keyOf, boo
 
     protected override object Deserialize(byte[] value, ITikvSerializer serializer) =>
         serializer.Deserialize<T>(value) ?? throw new InvalidDataException("it is null");
-
-    protected override RecordShape ReadShape(JsonTikvSerializer serializer) =>
-        ShapeReader.Read(serializer.TypeInfo<T>());
 }

@@ -12,8 +12,8 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
     private readonly Lock _gate = new();
     private readonly CallQueue _calls = new(transaction.Context, isOrdered: true);
     private readonly Dictionary<string, DefinitionLease> _leases = [];
-    private readonly HashSet<TableSchema> _written = [];
-    private readonly HashSet<(TableSchema Table, TupleKey Key)> _deletedParents = [];
+    private readonly Dictionary<TableSchema, WriteRules> _written = [];
+    private readonly HashSet<(IndexSchema Reference, TupleKey Key)> _deletedParents = [];
     private readonly Dictionary<TikvBytes, TikvBytes> _recordByEntry = [];
 
     /// <summary>Raised with the stored key and the value of an indexed record, before a write changes it.</summary>
@@ -33,22 +33,45 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
     public ValueTask<IDisposable?> EnterAsync(CancellationToken cancellation) =>
         _calls.EnterAsync(cancellation, transaction.Context.Options.MaxTransactionTime);
 
-    /// <summary>Checks that the transaction can query an index.</summary>
-    public async Task CheckReadyAsync(IndexSchema index, CancellationToken cancellation)
+    /// <summary>Checks that the transaction can query an index, and returns it as it is stored.</summary>
+    public async Task<IndexSchema> CheckReadyAsync(IndexSchema index, CancellationToken cancellation)
     {
         _calls.AssertEntered();
         var snapshot = await transaction.FixSnapshotAsync(cancellation).ConfigureAwait(false);
-        var lease = await Catalog.CheckReadyAsync(index, snapshot, cancellation).ConfigureAwait(false);
+        var found = await Catalog.MapForQueryAsync(index, snapshot, cancellation).ConfigureAwait(false);
+        var stored = found?.Map.RequireReady(index) ?? index;
         // A serializable commit can validate the query only while the index is maintained.
-        if (lease is { Definition.IsWritable: true })
+        if (found?.Lease is { Definition.IsWritable: true } lease)
             _leases.TryAdd(index.Table.Name, lease);
         // The transaction's own records must have their entries too.
         if (
             _leases.TryGetValue(index.Table.Name, out var own)
-            && own.Definition.Find(index) is not { AddsEntries: true }
+            && own.Definition.Indexes.GetValueOrDefault(stored.StoredName) is not { AddsEntries: true }
         )
-            throw transaction.Fail(DefinitionHasChanged(index.Table.Name));
+            throw found is null && !index.IsCreatedWithTable
+                ? IndexNotReadyException.Of($"{index}")
+                : transaction.Fail(DefinitionHasChanged(index.Table.Name));
+        return stored;
     }
+
+    /// <inheritdoc cref="TableCatalog.FindExpiryAsync"/>
+    public async ValueTask<Expiry?> FindExpiryAsync(TableSchema table, CancellationToken cancellation)
+    {
+        if (!table.HasExpiry)
+            return null;
+        var snapshot = await transaction.FixSnapshotAsync(cancellation).ConfigureAwait(false);
+        return await Catalog.FindExpiryAsync(table, snapshot, cancellation).ConfigureAwait(false);
+    }
+
+    /// <inheritdoc cref="Cascade.DeleteAsync"/>
+    /// <inheritdoc cref="Cascade" path="/param[@name='isCleared']"/>
+    public Task DeleteAsync(
+        TableSchema table,
+        List<TupleKey> keys,
+        List<Row>? rows,
+        Func<TableSchema, TupleKey, bool>? isCleared,
+        CancellationToken cancellation
+    ) => WriteAsync(plan => new Cascade(plan, isCleared, cancellation).DeleteAsync(table, keys, rows), cancellation);
 
     /// <summary>Plans a write, and then adds it to the transaction as a whole.</summary>
     public async Task WriteAsync(Func<WritePlan, Task> fill, CancellationToken cancellation)
@@ -70,20 +93,65 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
 
     /// <summary>Returns the rules by which this transaction writes a table.</summary>
     /// <exception cref="TableDefinitionException">The program may not write it.</exception>
-    public async ValueTask<Compatibility> OpenAsync(TableSchema table, CancellationToken cancellation)
+    public async ValueTask<WriteRules> OpenAsync(TableSchema table, bool isDeletion, CancellationToken cancellation)
     {
         _calls.AssertEntered();
-        var held = _leases.GetValueOrDefault(table.Name);
-        var isSettled = held is not null && Catalog.Compare(table, held).IsSettled;
-        var lease = isSettled ? held! : await Catalog.OpenAsync(table, cancellation).ConfigureAwait(false);
-        var compatibility = Catalog.Compare(table, lease);
-        compatibility.CheckIndexUser();
-        lease.Definition.CheckIndexes(table);
-        if (held is not null && !isSettled && !CanExchange(table.Name, held, lease))
+        if (_written.TryGetValue(table, out var rules))
+        {
+            rules.Check(isDeletion);
+            return rules;
+        }
+
+        rules = await WriteRules.OpenAsync(Catalog, table, isDeletion, cancellation).ConfigureAwait(false);
+        rules.Check(isDeletion);
+        if (_leases.TryGetValue(table.Name, out var held) && !CanExchange(table.Name, held, rules.Lease))
             throw transaction.Fail(DefinitionHasChanged(table.Name));
-        _leases[table.Name] = lease;
-        _written.Add(table);
-        return compatibility;
+        _leases[table.Name] = rules.Lease;
+        _written[table] = rules;
+        return rules;
+    }
+
+    /// <summary>Refuses a write that an unbuilt index would govern, unless it may correct a failed build.</summary>
+    /// <param name="isCorrection">True if the write changes or deletes an existing record.</param>
+    public async Task RefuseUnbuiltAsync(
+        IndexSchema index,
+        IndexMap map,
+        bool isCorrection,
+        CancellationToken cancellation
+    )
+    {
+        var table = index.Table;
+        foreach (var stored in map.Stored.Where(stored => isCorrection && stored.Schema?.Declared == index))
+        {
+            var key = table.Keys.SamplesOf(stored.Name);
+            if (
+                await IndexSamples.ReadAsync(Catalog.Client, key, cancellation).ConfigureAwait(false) is
+                { HasFailed: true }
+            )
+                return;
+        }
+
+        var latest = await Catalog.ReadLatestAsync(table.Name, cancellation).ConfigureAwait(false);
+        if (latest?.Definition.Revision != map.Definition.Revision)
+            throw transaction.Fail(DefinitionHasChanged(table.Name));
+        throw new TableDefinitionException(
+            $"{index} is not built, so nothing could enforce it for this write: call its BuildAsync first. To write "
+                + "without its guarantee until then, as in a rolling deployment, declare it with Pending()"
+        );
+    }
+
+    /// <summary>
+    /// Refuses a write that has not found an entry of its record, if the latest state lacks it too. The transaction's
+    /// snapshot may be older than the index.
+    /// </summary>
+    public async Task CheckMissingAsync(IndexEntry entry, CancellationToken cancellation)
+    {
+        var map = await Catalog
+            .MatcherOf(entry.Index.Table)
+            .SuspectAsync(entry.Owner, cancellation)
+            .ConfigureAwait(false);
+        if (map?.Stored.Find(stored => stored.Name == entry.Index.StoredName)?.Error is { } error)
+            throw new TableDefinitionException(error);
     }
 
     /// <summary>Makes the commit honor a lease, unless it has one for the table.</summary>
@@ -108,10 +176,10 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
             return _recordByEntry.GetValueOrDefault(key, key);
     }
 
-    public void NoteDeletedParent(TableSchema table, TupleKey key)
+    public void NoteDeletedParent(IndexSchema reference, TupleKey key)
     {
         lock (_gate)
-            _deletedParents.Add((table, key));
+            _deletedParents.Add((reference, key));
     }
 
     /// <summary>
@@ -123,9 +191,9 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
         var reference = entry.Index;
         var parent = reference.Parent!;
         var lease = Catalog.FindRecent(parent.Name);
-        if (lease?.Definition.Children.Contains(reference.FullName) != true)
+        if (lease?.Definition.Children.Contains(reference.Link) != true)
             lease = await Catalog.ReadLatestAsync(parent.Name, cancellation).ConfigureAwait(false);
-        if (lease?.Definition.Children.Contains(reference.FullName) != true)
+        if (lease?.Definition.Children.Contains(reference.Link) != true)
         {
             var child = await Catalog.ReadLatestAsync(reference.Table.Name, cancellation).ConfigureAwait(false);
             if (child?.Definition.Revision != _leases[reference.Table.Name].Definition.Revision)
@@ -140,7 +208,7 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
         var intents = lease.Definition.DeletionIntents;
         var isWanted =
             intents.Count > 0 && intents.GetValueOrDefault($"{entry.Value}") > transaction.Context.EstimatedTimestamp;
-        if (isWanted && !_deletedParents.Contains((parent, entry.Value)))
+        if (isWanted && !_deletedParents.Any(own => own.Reference.Parent == parent && own.Key == entry.Value))
             throw transaction.Fail(
                 new TxnRetryableException(
                     $"another transaction is deleting record {entry.Value} of table {parent.Name}: run this one again"
@@ -162,14 +230,19 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
 
     public KeyExistsException Explain(KeyExistsException error)
     {
-        foreach (var table in _written)
+        foreach (var (table, rules) in _written)
         {
             if (table.Keys.Records.Parse(error.Key) is { } key)
                 return new DuplicateValueException(table.Name, index: null, key, error.Key);
-            foreach (var index in table.Indexes)
+            foreach (var index in rules.Indexes.Stored)
             {
                 if (index.Section.Parse(error.Key) is { } value)
-                    return new DuplicateValueException(table.Name, index.Name, value, error.Key);
+                    return new DuplicateValueException(
+                        table.Name,
+                        TableDefinition.NameOf(index.Name),
+                        value,
+                        error.Key
+                    );
             }
         }
 
@@ -182,10 +255,10 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
     /// </summary>
     public void NoteConflict(WriteConflictException conflict)
     {
-        (TableSchema? Table, TupleKey Key) lost;
+        (IndexSchema? Reference, TupleKey Key) lost;
         lock (_gate)
-            lost = _deletedParents.FirstOrDefault(parent => parent.Table.Children.Exists(r => HasEntry(r, parent.Key)));
-        if (lost.Table is not { } table)
+            lost = _deletedParents.FirstOrDefault(parent => HasEntry(parent.Reference, parent.Key));
+        if (lost.Reference?.Parent is not { } table)
             return;
         var context = transaction.Context;
         // Other clients need a lease to notice the intent. Then one attempt may still fail, and the next one must fit.
@@ -196,7 +269,7 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
         bool HasEntry(IndexSchema reference, TupleKey parent)
         {
             var (start, end) = KeyRange.Prefix(reference.Section.KeyOf(parent));
-            return reference.Cascades && RegionKeys.Contains(start.Span, end.Span, conflict.Key);
+            return RegionKeys.Contains(start.Span, end.Span, conflict.Key);
         }
     }
 
@@ -205,6 +278,9 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
 
     /// <summary>A lease that has only served queries can give way to a newer one with the same indexes.</summary>
     private bool CanExchange(string table, DefinitionLease held, DefinitionLease newer) =>
-        !_written.Any(written => written.Name == table)
-        && !held.Definition.Indexes.Except(newer.Definition.Indexes).Any();
+        held.Definition.Revision == newer.Definition.Revision
+        || (
+            !_written.Keys.Any(written => written.Name == table)
+            && !held.Definition.Indexes.Except(newer.Definition.Indexes).Any()
+        );
 }

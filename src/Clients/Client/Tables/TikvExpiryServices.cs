@@ -27,7 +27,7 @@ public static class TikvExpiryServices
         where TKey : notnull
     {
         ArgumentNullException.ThrowIfNull(table);
-        if (!table.Schema.Indexes.Exists(index => index.IsExpiry))
+        if (!table.Schema.HasExpiry)
             throw new ArgumentException($"table {table.Name} has no expiry: call its Expiry first", nameof(table));
         return BackgroundLoops.Add(services, provider => new ExpirySweeper(
             provider.GetTikvClient(clientName).Transactions,

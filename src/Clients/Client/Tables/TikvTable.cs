@@ -162,8 +162,9 @@ public sealed class TikvTable<T, TKey>
         where TParentKey : notnull => DeclareReference(name, parent, parentKeys, onDelete);
 
     /// <summary>
-    /// Declares when records expire. <see cref="TikvExpiryServices.AddTikvExpiry"/> deletes them afterwards. Until
-    /// then, reads return them. An existing table needs <see cref="TikvIndex{T}.BuildAsync"/>.
+    /// Declares when records expire. From then on, reads and writes treat them as deleted.
+    /// <see cref="TikvExpiryServices.AddTikvExpiry"/> frees their space, for which an existing table needs
+    /// <see cref="TikvIndex{T}.BuildAsync"/>.
     /// </summary>
     /// <param name="expires">Returns the time. Null, or a time before the year 1900: never.</param>
     /// <returns>The index <c>expiry</c>, by UTC time. It spans all partitions.</returns>
@@ -271,7 +272,7 @@ public sealed class TikvTable<T, TKey>
     /// <summary>Adds a record whose key must be absent.</summary>
     /// <exception cref="DuplicateValueException">Either this call or the commit throws this.</exception>
     /// <exception cref="ReferenceViolationException">A parent is absent.</exception>
-    /// <exception cref="TableDefinitionException">The table has an index that this program doesn't declare.</exception>
+    /// <exception cref="TableDefinitionException">The program declares an index differently than it is stored, or relies on one that is not built.</exception>
     /// <exception cref="InvalidRequestException">The key has a null, or a key or the record is too long.</exception>
     public Task InsertAsync(ITransaction transaction, T record, CancellationToken cancellationToken = default) =>
         BatchInsertAsync(transaction, [record], cancellationToken);
@@ -342,10 +343,7 @@ public sealed class TikvTable<T, TKey>
         var encoded = keys.Select(_schema.Encode).Distinct().ToList();
         await TableTransaction
             .Of(transaction)
-            .WriteAsync(
-                plan => new Cascade(plan, isCleared: null, cancellationToken).DeleteAsync(_schema, encoded),
-                cancellationToken
-            )
+            .DeleteAsync(_schema, encoded, rows: null, isCleared: null, cancellationToken)
             .ConfigureAwait(false);
     }
 
@@ -381,9 +379,9 @@ public sealed class TikvTable<T, TKey>
 
     /// <summary>
     /// Activates the migrations that this program declares, while the table is in use. Programs without them are
-    /// refused from then on, so deploy first. The call reads all records before it changes anything, and afterwards
-    /// rebuilds the indexes whose values have changed. It resumes an unfinished call, and returns at once if nothing is
-    /// left to do. It also gives a table whose definition was deleted a new one.
+    /// refused from then on, so deploy first. The call first checks all records, and builds the indexes whose entries
+    /// change. If that fails, the table stays as it was. It resumes an unfinished call, and returns at once if nothing
+    /// is left to do. It also adopts a table whose definition was deleted, or is older than 1.0.0-rc.2.
     /// </summary>
     /// <param name="progress">Gets a report after each transaction. A record counts once for each pass.</param>
     /// <exception cref="UnreadableValueException">A migration fails for a record, or changes its key.</exception>
@@ -422,9 +420,9 @@ public sealed class TikvTable<T, TKey>
     )
     {
         ArgumentNullException.ThrowIfNull(name);
-        if (name.Split('.', 2) is not [var child, var reference])
-            return new IndexJob(new(transactions, Name, progress, cancellationToken), name).DropAsync();
-        return new IndexJob(new(transactions, child, progress, cancellationToken), reference).DropReferenceAsync(Name);
+        return name.Split('.', 2) is [var child, var reference]
+            ? IndexChange.DropAsync(new(transactions, child, progress, cancellationToken), reference, parent: Name)
+            : IndexChange.DropAsync(new(transactions, Name, progress, cancellationToken), name, parent: null);
     }
 
     /// <summary>Follows the changes of records. The options cannot ask for raw keys, or for keys only.</summary>

@@ -18,11 +18,15 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
     /// record.
     /// </summary>
     private readonly Dictionary<IndexEntry, KeyWrite> _possiblyForeign = [];
+
+    /// <summary>The deleted entries of complete indexes. They exist, unless the function differs.</summary>
+    private readonly List<IndexEntry> _expected = [];
+
     private long _bytes;
 
     public TableTransaction Tables => tables;
 
-    public bool Writes(TableSchema table, TupleKey key) => _writes.ContainsKey(table.StoredKeyOf(key));
+    public bool Deletes(TikvBytes key) => _writes.TryGetValue(key, out var write) && write.Op == Op.Del;
 
     public void RequireUnchanged(KeyRange range) => _requiredReads.Add(range);
 
@@ -31,25 +35,42 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
     /// <returns>The stored value of each row.</returns>
     public async Task<List<byte[]>> StoreAsync(TableSchema table, List<Row> rows, Op op, Action<Row?>? checkOld = null)
     {
-        var rules = await tables.OpenAsync(table, cancellation).ConfigureAwait(false);
+        var rules = await tables.OpenAsync(table, isDeletion: false, cancellation).ConfigureAwait(false);
+        var indexes = rules.Indexes;
+        if (await tables.FindExpiryAsync(table, cancellation).ConfigureAwait(false) is { } expiry)
+            await DeleteExpiredAsync(indexes, rows, expiry).ConfigureAwait(false);
         var needsOld =
-            op == Op.Put && (rules.Definition.Indexes.Count > 0 || rules.LacksMembers || checkOld is not null);
-        var olds = needsOld
-            ? await ReadForUpdateAsync(table, rows.ConvertAll(row => row.Key)).ConfigureAwait(false)
-            : null;
+            op == Op.Put
+            && (indexes.Stored.Count + indexes.Unbuilt.Count > 0 || rules.Records.LacksMembers || checkOld is not null);
+        var keys = rows.ConvertAll(row => row.Key);
+        if (needsOld)
+            await LockAsync(keys.Select(table.StoredKeyOf)).ConfigureAwait(false);
         var values = new List<byte[]>();
         var added = new List<(IndexEntry Entry, byte[] Record)>();
-        foreach (var (i, row) in rows.Index())
+        while (values.Count < rows.Count)
         {
-            checkOld?.Invoke(olds![i]);
-            values.Add(rules.Encode(row, olds?[i]));
-            Add(new KeyWrite(op, table.StoredKeyOf(row.Key), values[i]));
-            var entries = ChangeEntries(table, rules.Definition, olds?[i], row with { Value = values[i] });
-            added.AddRange(entries.Select(entry => (entry, values[i])));
+            IReadOnlyList<Row?> olds = needsOld
+                ? await table.LoadFirstAsync(_transaction, keys[values.Count..], cancellation).ConfigureAwait(false)
+                : new Row?[rows.Count];
+            foreach (var found in olds)
+            {
+                var row = rows[values.Count];
+                var key = table.StoredKeyOf(row.Key);
+                var old = Deletes(key) ? null : found;
+                checkOld?.Invoke(old);
+                foreach (var unbuilt in indexes.Unbuilt.Where(index => Governs(index, old, row)))
+                    await tables
+                        .RefuseUnbuiltAsync(unbuilt, indexes, old is not null, cancellation)
+                        .ConfigureAwait(false);
+                var value = rules.Records.Encode(row, old);
+                values.Add(value);
+                Add(new KeyWrite(op, key, value));
+                added.AddRange(ChangeEntries(indexes, old, row with { Value = value }).Select(entry => (entry, value)));
+            }
         }
 
         // These come after all deletions, so that one record can take over the unique value of another.
-        await SpareForeignEntriesAsync().ConfigureAwait(false);
+        await CheckOldEntriesAsync().ConfigureAwait(false);
         foreach (var (entry, record) in added)
         {
             if (entry.IsTooLong)
@@ -60,7 +81,7 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
         // A parent may be one of the rows.
         var references = added
             .Select(one => one.Entry)
-            .Where(entry => entry.ParentKey is { } parent && !_writes.ContainsKey(parent))
+            .Where(entry => entry.ParentKey is { } parent && (!_writes.ContainsKey(parent) || Deletes(parent)))
             .ToList();
         if (references.Count > 0)
             await RequireParentsAsync([.. references.DistinctBy(entry => (entry.Index, entry.Value))])
@@ -71,51 +92,61 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
     /// <summary>Gives records other stored values with the same meaning, and so with the same entries.</summary>
     public async Task RewriteAsync(TableSchema table, List<Row> rows, Func<Row, byte[]> rewrite)
     {
-        var definition = (await tables.OpenAsync(table, cancellation).ConfigureAwait(false)).Definition;
+        var rules = await tables.OpenAsync(table, isDeletion: false, cancellation).ConfigureAwait(false);
         foreach (var row in rows)
         {
             var rewritten = row with { Value = rewrite(row) };
             Add(new KeyWrite(Op.Put, table.StoredKeyOf(row.Key), rewritten.Value));
-            ChangeEntries(table, definition, row, rewritten);
+            ChangeEntries(rules.Indexes, row, rewritten);
         }
     }
 
     /// <summary>Deletes records with their entries, but not their children.</summary>
     /// <param name="rows">The records, if the caller has read them.</param>
-    /// <returns>The references to the table.</returns>
-    public async Task<List<IndexSchema>> RemoveAsync(TableSchema table, List<TupleKey> keys, IReadOnlyList<Row?>? rows)
+    /// <returns>The table's definition.</returns>
+    public async Task<TableDefinition> RemoveAsync(TableSchema table, List<TupleKey> keys, IReadOnlyList<Row?>? rows)
     {
-        var definition = (await tables.OpenAsync(table, cancellation).ConfigureAwait(false)).Definition;
-        if (definition.Indexes.Count > 0 && rows is null)
-            await LockAsync(keys.ConvertAll(table.StoredKeyOf)).ConfigureAwait(false);
-        for (var done = 0; done < keys.Count && definition.Indexes.Count > 0; )
+        var rules = await tables.OpenAsync(table, isDeletion: true, cancellation).ConfigureAwait(false);
+        var indexes = rules.Indexes;
+        if (indexes.Stored.Count > 0 && rows is null)
+            await LockAsync(keys.Select(table.StoredKeyOf)).ConfigureAwait(false);
+        for (var done = 0; done < keys.Count && indexes.Stored.Count > 0; )
         {
             var batch = rows
                 ?? await table.LoadFirstAsync(_transaction, keys[done..], cancellation).ConfigureAwait(false);
             foreach (var row in batch)
-                ChangeEntries(table, definition, row, after: null);
+                ChangeEntries(indexes, row, after: null);
             done += batch.Count;
         }
 
         keys.ForEach(key => Add(new KeyWrite(Op.Del, table.StoredKeyOf(key))));
-        return definition.ChildrenOf(table);
+        foreach (var index in indexes.Stored.Where(index => index.Schema is null))
+            await RemoveEntriesOfAsync([.. keys], index.Section).ConfigureAwait(false);
+        return rules.Lease.Definition;
     }
 
     public async Task ApplyAsync()
     {
-        await SpareForeignEntriesAsync().ConfigureAwait(false);
+        await CheckOldEntriesAsync().ConfigureAwait(false);
         if (_writes.Count > 0)
             await _transaction.WriteAllAsync(_writes.Values, cancellation).ConfigureAwait(false);
         _requiredReads.ForEach(_transaction.RequireUnchanged);
     }
 
-    private static List<IndexEntry> OldEntriesOf(IndexSchema index, IndexDefinition stored, Row? old)
+    /// <summary>Returns whether a write gives a record a unique value or a parent.</summary>
+    private static bool Governs(IndexSchema index, Row? old, Row row) =>
+        index
+            .EntriesOf(row)
+            .Except(OldEntriesOf(index, isComplete: false, old))
+            .Any(entry => entry.IsUnique || index.Parent is not null);
+
+    private static List<IndexEntry> OldEntriesOf(IndexSchema index, bool isComplete, Row? old)
     {
         try
         {
             return index.EntriesOf(old);
         }
-        catch (InvalidOperationException) when (!stored.IsComplete)
+        catch (InvalidOperationException) when (!isComplete)
         {
             // The build fails for this record too, so it has no entries. It must be possible to correct it.
             return [];
@@ -137,29 +168,80 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
         _transaction.CheckLimits(_writes.Count, _bytes);
     }
 
-    private async Task<List<Row?>> ReadForUpdateAsync(TableSchema table, List<TupleKey> keys)
+    /// <summary>Lets a pessimistic transaction read the latest values of keys that it will write.</summary>
+    private Task LockAsync(IEnumerable<TikvBytes> keys) =>
+        _transaction.IsPessimistic
+            ? _transaction.LockAsync([.. keys.Distinct()], wait: null, cancellation)
+            : Task.CompletedTask;
+
+    /// <summary>Reads keys in batches of a limited size, and passes each value on with the key's position.</summary>
+    private async Task ReadEachAsync(ITransactionalReader reader, List<TikvBytes> keys, Action<int, byte[]?> take)
     {
-        await LockAsync(keys.ConvertAll(table.StoredKeyOf)).ConfigureAwait(false);
-        return await table.LoadAsync(_transaction, keys, cancellation).ConfigureAwait(false);
+        for (var done = 0; done < keys.Count; )
+        {
+            foreach (var value in await reader.BatchGetFirstAsync(keys[done..], cancellation).ConfigureAwait(false))
+                take(done++, value);
+        }
     }
 
-    /// <summary>Lets a pessimistic transaction read the latest values of keys that it will write.</summary>
-    private Task LockAsync(List<TikvBytes> keys) =>
-        _transaction.IsPessimistic ? _transaction.LockAsync(keys, wait: null, cancellation) : Task.CompletedTask;
+    /// <summary>Deletes the expired records that have the keys or the unique values of new ones.</summary>
+    private async Task DeleteExpiredAsync(IndexMap indexes, List<Row> rows, Expiry expiry)
+    {
+        var table = indexes.Table;
+        var entries = indexes
+            .Stored.Where(index => index.Definition is { IsUnique: true, AddsEntries: true })
+            .SelectMany(index => rows.SelectMany(index.Schema!.EntriesOf))
+            .Where(entry => entry is { IsUnique: true, IsTooLong: false })
+            .ToList();
+        var holders = rows.Select(row => row.Key).ToHashSet();
+        await ReadEachAsync(_transaction.WithoutValidation(), entries.ConvertAll(entry => entry.Key), (i, value) =>
+            {
+                if (entries[i].OwnerIn(value) is { } owner)
+                    holders.Add(owner);
+            })
+            .ConfigureAwait(false);
+        var keys = holders.ToList();
+        await LockAsync(keys.Select(table.StoredKeyOf)).ConfigureAwait(false);
+        var expired = new List<TupleKey>();
+        await ReadEachAsync(_transaction, keys.ConvertAll(table.StoredKeyOf), (i, value) =>
+            {
+                if (value is not null && expiry.Covers(table.Read(keys[i], value, _transaction.Serializer)))
+                    expired.Add(keys[i]);
+            })
+            .ConfigureAwait(false);
+        if (expired.Count > 0)
+            await new Cascade(this, isCleared: null, cancellation)
+                .DeleteAsync(table, expired, rows: null)
+                .ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Searches a whole index whose function the program lacks, so that it can delete the duplicates that stop the
+    /// build of its own. The commit conflicts if one of the records has changed since the transaction has read it.
+    /// </summary>
+    private async Task RemoveEntriesOfAsync(HashSet<TupleKey> owners, TableSection index)
+    {
+        var scan = tables.Catalog.Client.ScanAsync(index.Bounds, options: null, cancellation);
+        await foreach (var entry in scan.Where(index.Contains).ConfigureAwait(false))
+        {
+            if (index.OwnerOf(entry) is { } owner && owners.Contains(owner))
+                Add(new KeyWrite(Op.Del, entry.Key));
+        }
+    }
 
     /// <summary>Deletes the entries that a record no longer has, and updates its copies in the others.</summary>
     /// <param name="after">Has the value that is stored.</param>
     /// <returns>The entries to add.</returns>
-    private List<IndexEntry> ChangeEntries(TableSchema table, TableDefinition definition, Row? before, Row? after)
+    private List<IndexEntry> ChangeEntries(IndexMap indexes, Row? before, Row? after)
     {
         if (before is not null)
-            tables.NoteReplacing(table, before);
+            tables.NoteReplacing(indexes.Table, before);
         var added = new List<IndexEntry>();
-        foreach (var index in table.Indexes)
+        foreach (var one in indexes.Stored)
         {
-            if (definition.Find(index) is not { } stored)
+            if (one is not { Schema: { } index, Definition: var stored })
                 continue;
-            var oldEntries = OldEntriesOf(index, stored, before);
+            var oldEntries = OldEntriesOf(index, stored.IsComplete, before);
             var newEntries = index.EntriesOf(after);
             var kept = oldEntries.Intersect(newEntries).ToHashSet();
             foreach (var entry in oldEntries.Where(entry => !entry.IsTooLong))
@@ -175,6 +257,8 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
                 tables.NoteChanged(entry);
                 if (!stored.IsComplete && entry.IsUnique)
                     _possiblyForeign[entry] = write;
+                if (stored.IsComplete && !isKept && index.Table.OwnSerializer is null)
+                    _expected.Add(entry);
             }
 
             if (stored.AddsEntries)
@@ -188,22 +272,53 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
 
     private async Task RequireParentsAsync(List<IndexEntry> references)
     {
+        var expiries = new Dictionary<TableSchema, Expiry?>();
+        foreach (var parent in references.Select(entry => entry.Index.Parent!).Distinct())
+            expiries[parent] = await tables.FindExpiryAsync(parent, cancellation).ConfigureAwait(false);
         var keys = references.ConvertAll(entry => entry.ParentKey!.Value);
-        var parents = await _transaction.BatchGetAsync(keys, cancellation).ConfigureAwait(false);
-        foreach (var (entry, parent) in references.Zip(parents))
+        await ReadEachAsync(_transaction, keys, RequireParent).ConfigureAwait(false);
+        foreach (var entry in references)
+            await tables.CheckParentAsync(entry, cancellation).ConfigureAwait(false);
+        _requiredReads.AddRange(keys.Select(KeyRange.Key));
+
+        void RequireParent(int i, byte[]? value)
         {
-            var reference = entry.Index;
-            if (parent is null)
+            var (reference, _, key, _, _) = references[i];
+            var parent = reference.Parent!;
+            if (
+                value is null
+                || Deletes(keys[i])
+                || expiries[parent]?.Covers(parent.Read(key, value, _transaction.Serializer)) == true
+            )
                 throw new ReferenceViolationException(
-                    entry.MissingParentError,
+                    references[i].MissingParentError,
                     reference.Table.Name,
                     reference.Name,
-                    entry.Value
+                    key
                 );
-            await tables.CheckParentAsync(entry, cancellation).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Reads the entries that the plan deletes. Each must be what the functions say.</summary>
+    private async Task CheckOldEntriesAsync()
+    {
+        if (_expected.Count > 0)
+        {
+            var keys = _expected.ConvertAll(entry => entry.Key);
+            await LockAsync(keys).ConfigureAwait(false);
+            var missing = new List<IndexEntry>();
+            await ReadEachAsync(_transaction.WithoutValidation(), keys, (i, value) =>
+                {
+                    if (!_expected[i].Is(value))
+                        missing.Add(_expected[i]);
+                })
+                .ConfigureAwait(false);
+            foreach (var entry in missing.DistinctBy(entry => (entry.Index.Table, entry.Owner)))
+                await tables.CheckMissingAsync(entry, cancellation).ConfigureAwait(false);
+            _expected.Clear();
         }
 
-        _requiredReads.AddRange(keys.Select(KeyRange.Key));
+        await SpareForeignEntriesAsync().ConfigureAwait(false);
     }
 
     /// <summary>Rewrites the entries of other records, so that the commit still conflicts with a build.</summary>
@@ -212,17 +327,14 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
         if (_possiblyForeign.Count == 0)
             return;
         var entries = _possiblyForeign.Keys.ToList();
-        var values = await _transaction
-            .BatchGetAsync(entries.ConvertAll(entry => entry.Key), cancellation)
+        await ReadEachAsync(_transaction, entries.ConvertAll(entry => entry.Key), (i, value) =>
+            {
+                if (entries[i].OwnerIn(value) is not { } owner)
+                    return;
+                var isChanged = _possiblyForeign.TryGetValue(entries[i] with { Owner = owner }, out var ownersWrite);
+                Add(isChanged ? ownersWrite : new KeyWrite(Op.Put, entries[i].Key, value!));
+            })
             .ConfigureAwait(false);
-        foreach (var (entry, value) in entries.Zip(values))
-        {
-            if (value is null || entry.Index.OwnerOf(new Pair(entry.Key.ToArray(), value)) is not { } owner)
-                continue;
-            var isChanged = _possiblyForeign.TryGetValue(entry with { Owner = owner }, out var ownersWrite);
-            Add(isChanged ? ownersWrite : new KeyWrite(Op.Put, entry.Key, value));
-        }
-
         _possiblyForeign.Clear();
     }
 }

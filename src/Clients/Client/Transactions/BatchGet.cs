@@ -12,7 +12,7 @@ namespace TiKvActors.Client.Transactions;
 /// </param>
 internal sealed class BatchGet(Snapshot snapshot, IReadOnlyList<TikvBytes> keys, int? maxBytes)
 {
-    /// <summary>The limit of <see cref="IKeyReader.BatchGetFirstAsync"/>.</summary>
+    /// <summary>The limit of <see cref="IBoundedReader.BatchGetFirstAsync"/>.</summary>
     public const int FirstBytes = 4 << 20;
 
     /// <summary>The estimated size of a key in a request, in addition to its bytes.</summary>

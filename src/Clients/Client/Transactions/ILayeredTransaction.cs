@@ -1,7 +1,7 @@
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>A reader that belongs to a <see cref="TikvClient"/>, and not a fake or a wrapper.</summary>
-internal interface IClientReader : ITransactionalReader
+internal interface IClientReader : ITransactionalReader, IBoundedReader
 {
     ReaderHandle ITransactionalReader.Handle => new(this);
 

@@ -83,7 +83,7 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
         CancellationToken cancellationToken = default
     ) => BatchGetAsync(keys, maxBytes: null, cancellationToken);
 
-    Task<IReadOnlyList<byte[]?>> IKeyReader.BatchGetFirstAsync(
+    Task<IReadOnlyList<byte[]?>> IBoundedReader.BatchGetFirstAsync(
         IReadOnlyList<TikvBytes> keys,
         CancellationToken cancellationToken
     ) => BatchGetAsync(keys, BatchGet.FirstBytes, cancellationToken);

@@ -91,7 +91,7 @@ internal sealed class Transaction : ILayeredTransaction
         CancellationToken cancellationToken = default
     ) => BatchGetAsync(keys, maxBytes: null, isValidated: true, cancellationToken);
 
-    Task<IReadOnlyList<byte[]?>> IKeyReader.BatchGetFirstAsync(
+    Task<IReadOnlyList<byte[]?>> IBoundedReader.BatchGetFirstAsync(
         IReadOnlyList<TikvBytes> keys,
         CancellationToken cancellationToken
     ) => BatchGetAsync(keys, BatchGet.FirstBytes, isValidated: true, cancellationToken);

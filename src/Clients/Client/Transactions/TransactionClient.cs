@@ -23,7 +23,7 @@ internal sealed class TransactionClient(TxnContext context) : ITransactionClient
         return await now.BatchGetAsync(keys, cancellationToken).ConfigureAwait(false);
     }
 
-    async Task<IReadOnlyList<byte[]?>> IKeyReader.BatchGetFirstAsync(
+    async Task<IReadOnlyList<byte[]?>> IBoundedReader.BatchGetFirstAsync(
         IReadOnlyList<TikvBytes> keys,
         CancellationToken cancellationToken
     )

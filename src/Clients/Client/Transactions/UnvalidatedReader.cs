@@ -19,7 +19,7 @@ internal sealed class UnvalidatedReader(Transaction transaction, TxnContext cont
         CancellationToken cancellationToken
     ) => transaction.BatchGetAsync(keys, maxBytes: null, isValidated: false, cancellationToken);
 
-    Task<IReadOnlyList<byte[]?>> IKeyReader.BatchGetFirstAsync(
+    Task<IReadOnlyList<byte[]?>> IBoundedReader.BatchGetFirstAsync(
         IReadOnlyList<TikvBytes> keys,
         CancellationToken cancellationToken
     ) => transaction.BatchGetAsync(keys, BatchGet.FirstBytes, isValidated: false, cancellationToken);

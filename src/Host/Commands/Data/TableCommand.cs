@@ -83,7 +83,7 @@ internal static class TableCommand
         json.WriteNumber("oldestForm", definition.OldestForm);
         json.WriteObjects("indexes", summary.Indexes, index =>
         {
-            json.WriteString("name", StoredIndex.NameOf(index.Key));
+            json.WriteString("name", TableDefinition.NameOf(index.Key));
             json.WriteString("state", TableSummary.StateOf(index.Value));
             json.WriteBoolean("unique", index.Value.IsUnique);
             json.WriteBoolean("covering", index.Value.IsCovering);

@@ -1,5 +1,3 @@
-using TiKvActors.Protocol.Keys;
-
 namespace TiKvActors.Client.Tables;
 
 /// <summary>An entry of an index, with its value and its record's primary key as text.</summary>
@@ -17,9 +15,9 @@ internal sealed class StoredIndex
         var keys = new TableKeys(table, definition.IsPartitioned);
         _records = keys.Records;
         _key = StoredTupleType.Of(definition.Key);
-        Name = NameOf(storedName);
+        Name = TableDefinition.NameOf(storedName);
         Definition = definition.Indexes[storedName];
-        Section = keys.EntriesOf(storedName, spansPartitions: Definition.IsExpiry || Definition.Parent is not null);
+        Section = Definition.SectionOf(keys, storedName);
         var partition = _key.Elements.Take(Section.IsPartitioned ? 1 : 0);
         Type = new StoredTupleType([.. partition, .. StoredTupleType.Of(Definition.Type).Elements]);
     }
@@ -36,18 +34,10 @@ internal sealed class StoredIndex
     public static List<StoredIndex> AllOf(string table, TableDefinition definition) =>
         [.. definition.Indexes.Keys.Select(storedName => new StoredIndex(table, definition, storedName))];
 
-    /// <summary>Returns the declared name. An index that replaces another is stored with a suffix.</summary>
-    public static string NameOf(string storedName) => storedName.Split('.')[0];
-
     /// <returns>Null if the pair is not an entry of this index, or names no record.</returns>
     public DecodedEntry? Decode(Pair pair)
     {
-        if (Section.PartsOf(pair.Key) is not { } parts)
-            return null;
-        var last = pair.Value.Length == 0 ? parts.LastOrDefault() : null;
-        if (
-            (last ?? TupleEncoding.TryReadParts(pair.Value)?.FirstOrDefault()) is not List<object?> { Count: > 0 } owner
-        )
+        if (Section.PartsOf(pair.Key) is not { } parts || Section.OwnerOf(pair)?.Decode() is not { } owner)
             return null;
         TikvBytes record = _records.KeyOf(owner);
         return new DecodedEntry(

@@ -23,6 +23,7 @@ internal sealed record StoredTable(string Name, TableDefinition? Definition, str
         Definition switch
         {
             { IsDropping: true } => "being dropped",
+            { FormerIndexes: not null } => "needs MigrateAsync",
             { IsLost: true } => "definition lost",
             { Defect: null } => "in use",
             _ => "definition unreadable",

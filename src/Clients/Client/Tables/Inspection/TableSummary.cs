@@ -40,7 +40,7 @@ internal sealed record TableSummary(StoredTable Table, long? Records, bool HasMo
 
     /// <summary>Returns, for example, "email (unique, building)".</summary>
     public static string Describe(string storedName, IndexDefinition index) =>
-        $"{StoredTable.Escape(StoredIndex.NameOf(storedName))} "
+        $"{StoredTable.Escape(TableDefinition.NameOf(storedName))} "
         + $"({(index.IsUnique ? "unique, " : "")}{(index.IsCovering ? "covering, " : "")}"
         + $"{(index.Parent is null ? "" : $"refers to {StoredTable.Escape(index.Parent)}, ")}"
         + $"{StateOf(index)})";

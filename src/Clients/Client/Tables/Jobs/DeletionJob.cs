@@ -27,7 +27,7 @@ internal sealed class DeletionJob(TableJob job)
     {
         if (await job.ReadDefinitionAsync().ConfigureAwait(false) is not { } lease)
             return job.Report;
-        job.Catalog.Compare(table, lease).CheckIndexUser();
+        job.Catalog.Compare(table, lease).CheckReader();
         var section = table.Keys.Records;
         var range = partition is null ? section.Bounds : KeyRange.Prefix(section.KeyOf(partition.Value));
         try
@@ -47,7 +47,10 @@ internal sealed class DeletionJob(TableJob job)
             List<TupleKey> keys = [.. pairs.Select(KeyOf).OfType<TupleKey>()];
             // Only their entries make it necessary that the records can be read.
             var rows = table.Indexes.Count > 0 ? table.ReadAll(pairs, transaction.Serializer).ToList() : null;
-            await DeleteAsync(transaction, table, keys, rows, IsCleared).ConfigureAwait(false);
+            await TableTransaction
+                .Of(transaction)
+                .DeleteAsync(table, keys, rows, IsCleared, job.Cancellation)
+                .ConfigureAwait(false);
             return new TableReport { Records = keys.Count };
         }
 
@@ -63,20 +66,6 @@ internal sealed class DeletionJob(TableJob job)
             await transaction.DeleteAsync(pair.Key, job.Cancellation).ConfigureAwait(false);
         return new TableReport { StaleEntries = pairs.Count };
     }
-
-    private Task DeleteAsync(
-        ITransaction transaction,
-        TableSchema table,
-        List<TupleKey> keys,
-        List<Row>? rows,
-        Func<TableSchema, TupleKey, bool> isCleared
-    ) =>
-        TableTransaction
-            .Of(transaction)
-            .WriteAsync(
-                plan => new Cascade(plan, isCleared, job.Cancellation).DeleteAsync(table, keys, rows),
-                job.Cancellation
-            );
 
     /// <summary>Deletes the descendants of a record first, if one transaction can't hold them.</summary>
     private BatchRecovery Divide(
@@ -101,15 +90,23 @@ internal sealed class DeletionJob(TableJob job)
     {
         _ancestors.Add((table, parent));
         var hasDeleted = false;
-        foreach (var reference in table.Children)
+        var definition = await job
+            .Catalog.CheckReaderAsync(table, snapshot: null, job.Cancellation)
+            .ConfigureAwait(false);
+        var references = await ChildReferences
+            .FindAsync(job.Catalog, table, definition ?? new(), job.Cancellation)
+            .ConfigureAwait(false);
+        foreach (var reference in references.Stored.Select(stored => stored.Schema).OfType<IndexSchema>())
         {
             var range = KeyRange.Prefix(reference.Section.KeyOf(parent));
-            var recovery = Divide(reference.Table, reference.OwnerOf, isCleared);
+            var recovery = Divide(reference.Table, reference.Section.OwnerOf, isCleared);
             await job.ForEachBatchAsync(range, _ => true, DeleteBatchAsync, recovery).ConfigureAwait(false);
 
             async Task<TableReport> DeleteBatchAsync(ITransaction transaction, List<Pair> entries)
             {
-                var rows = await reference.LoadFirstAsync(transaction, entries, job.Cancellation).ConfigureAwait(false);
+                var rows = await reference
+                    .LoadFirstAsync(ReaderHandle.Open(transaction), entries, job.Cancellation)
+                    .ConfigureAwait(false);
                 TableJob.EndBatch(entries, rows.Count);
                 var children = rows.OfType<Row>()
                     .Where(row => !_ancestors.Contains((reference.Table, row.Key)))
@@ -118,7 +115,10 @@ internal sealed class DeletionJob(TableJob job)
                 if (children.Count == 0)
                     return new TableReport();
                 var keys = children.ConvertAll(child => child.Key);
-                await DeleteAsync(transaction, reference.Table, keys, children, isCleared).ConfigureAwait(false);
+                await TableTransaction
+                    .Of(transaction)
+                    .DeleteAsync(reference.Table, keys, children, isCleared, job.Cancellation)
+                    .ConfigureAwait(false);
                 hasDeleted = true;
                 return new TableReport();
             }

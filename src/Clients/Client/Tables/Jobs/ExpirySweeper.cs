@@ -38,15 +38,13 @@ internal sealed partial class ExpirySweeper(ITransactionClient transactions, Tab
     /// <returns>The number of those that can't be deleted.</returns>
     public async Task<long> SweepAsync(CancellationToken cancellation)
     {
-        var catalog = TableCatalog.Of(transactions);
-        var context = catalog.Client.Context;
-        var call = await context.StartReadAsync("reading the clock", cancellation).ConfigureAwait(false);
-        // Timestamps stay ahead once a clock was ahead, so they would delete records early.
-        var clock = await context.GetClockAsync(call).ConfigureAwait(false);
-        var now = clock.Time.UtcDateTime;
+        var job = new TableJob(transactions, table.Name, progress: null, cancellation);
+        if (await FindExpiryAsync(job).ConfigureAwait(false) is not var (declared, now))
+            return 0;
+        var map = await job.ReadMapAsync(table).ConfigureAwait(false);
+        var byExpiry = map.RequireReady(declared);
         if (now >= _nextRetry)
             _from = null;
-        var byExpiry = table.Indexes.Find(index => index.IsExpiry)!;
         var expired = byExpiry.KeysOf(new TupleRange { From = _from, Before = now }, partition: []);
         var refused = 0L;
         string? firstReason = null;
@@ -54,8 +52,7 @@ internal sealed partial class ExpirySweeper(ITransactionClient transactions, Tab
             error => error is ReferenceViolationException or TxnTooLargeException or UnreadableValueException,
             SkipAsync
         );
-        var job = new TableJob(transactions, table.Name, progress: null, cancellation);
-        await job.ForEachBatchAsync(expired, _ => true, DeleteBatchAsync, recovery).ConfigureAwait(false);
+        await job.ForEachBatchAsync(expired, IsInForce, DeleteBatchAsync, recovery).ConfigureAwait(false);
         if (firstReason is null)
             return 0;
         LogRefused(refused, table.Name, firstReason);
@@ -71,28 +68,36 @@ internal sealed partial class ExpirySweeper(ITransactionClient transactions, Tab
             return Task.FromResult(false);
         }
 
+        bool IsInForce(TableDefinition definition) =>
+            definition.FindComplete(declared.Name)?.Id == map.Definition.FindComplete(declared.Name)?.Id;
+
         async Task<TableReport> DeleteBatchAsync(ITransaction transaction, List<Pair> entries)
         {
-            List<Row> rows;
-            using (
-                var view = await TableReader.OpenAsync(transaction, table, byExpiry, cancellation).ConfigureAwait(false)
-            )
-            {
-                var loaded = await view.LoadFirstAsync(entries, cancellation).ConfigureAwait(false);
-                TableJob.EndBatch(entries, loaded.Count);
-                rows = [.. loaded.OfType<Row>()];
-            }
-
-            var keys = rows.ConvertAll(row => row.Key);
-            await TableTransaction
-                .Of(transaction)
-                .WriteAsync(
-                    plan => new Cascade(plan, isCleared: null, cancellation).DeleteAsync(table, keys, rows),
+            var tables = TableTransaction.Of(transaction);
+            var loaded = await byExpiry
+                .LoadMatchingAsync(
+                    tables.Transaction,
+                    entries,
+                    () => tables.Transaction.FixSnapshotAsync(cancellation),
                     cancellation
                 )
                 .ConfigureAwait(false);
+            TableJob.EndBatch(entries, loaded.Count);
+            List<Row> rows = [.. loaded.OfType<Row>()];
+            await tables
+                .DeleteAsync(table, rows.ConvertAll(row => row.Key), rows, isCleared: null, cancellation)
+                .ConfigureAwait(false);
             return new TableReport { Records = rows.Count };
         }
+    }
+
+    /// <returns>Null if the table doesn't exist, or its expiry is pending.</returns>
+    private async Task<Expiry?> FindExpiryAsync(TableJob job)
+    {
+        if (await job.ReadDefinitionAsync().ConfigureAwait(false) is null)
+            return null;
+        using var snapshot = await transactions.SnapshotAsync(job.Cancellation).ConfigureAwait(false);
+        return await job.Catalog.FindExpiryAsync(table, snapshot, job.Cancellation).ConfigureAwait(false);
     }
 
     [LoggerMessage(1, LogLevel.Warning, "Could not delete the expired records of table {Table}: {Reason}")]

@@ -13,7 +13,9 @@ internal sealed class IndexCheck(IndexSchema index, bool repair, CancellationTok
     public async Task<TableReport> FindStaleAsync(ITransaction transaction, List<Pair> pairs)
     {
         var entries = pairs.FindAll(index.Section.Contains);
-        var rows = await index.LoadFirstAsync(transaction, entries, cancellation).ConfigureAwait(false);
+        var rows = await index
+            .LoadFirstAsync(ReaderHandle.Open(transaction), entries, cancellation)
+            .ConfigureAwait(false);
         if (rows.Count < entries.Count)
             TableJob.EndBatch(pairs, pairs.IndexOf(entries[rows.Count]));
         var stale = entries.Take(rows.Count).Where((_, i) => rows[i] is null).ToList();
@@ -90,10 +92,13 @@ internal sealed class IndexCheck(IndexSchema index, bool repair, CancellationTok
             var stored = new Pair(entry.Key.ToArray(), value);
             if (entry.ToStoredValue(record) == value)
                 return false;
-            var isOwn = index.OwnerOf(stored) == entry.Owner;
+            var isOwn = index.Section.OwnerOf(stored) == entry.Owner;
             if (
                 !isOwn
-                && await index.LoadFirstAsync(transaction, [stored], cancellation).ConfigureAwait(false) is [{ } other]
+                && await index
+                    .LoadFirstAsync(ReaderHandle.Open(transaction), [stored], cancellation)
+                    .ConfigureAwait(false)
+                    is [{ } other]
             )
             {
                 report(

@@ -1,101 +1,55 @@
 namespace TiKvActors.Client.Tables;
 
-/// <summary>Builds, verifies or drops an index.</summary>
+/// <summary>Fills, compares or drops one stored index.</summary>
+/// <param name="name">The name under which it is stored.</param>
 internal sealed class IndexJob(TableJob job, string name)
 {
-    public async Task<TableReport> BuildAsync(IndexSchema index)
+    /// <summary>Gives each record its entries. Writers keep them complete from then on.</summary>
+    /// <returns>The index as it was then.</returns>
+    /// <exception cref="IndexBuildException">Records break the rule of the index.</exception>
+    public async Task<IndexDefinition> FillAsync(IndexSchema index)
     {
-        await job.Catalog.CreateAsync(index.Table, job.Cancellation).ConfigureAwait(false);
-        var before = await job.ReadDefinitionAsync().ConfigureAwait(false);
-        if (before?.Definition.Indexes.GetValueOrDefault(name) is not { IsComplete: true })
-            await MigrationJob.RequireActiveAsync(job, index.Table).ConfigureAwait(false);
-        await job.EditAsync(editor => editor.AddAsync(index, IndexState.Announced)).ConfigureAwait(false);
         while (true)
         {
             var lease = await job.ReadDefinitionAsync().ConfigureAwait(false);
-            if (lease is not null)
-                job.Catalog.Compare(index.Table, lease).CheckReader();
-            switch (lease?.Definition.Find(index))
+            switch (lease?.Definition.Indexes.GetValueOrDefault(name))
             {
-                case { IsComplete: true }:
-                    return job.Report;
+                case { IsComplete: true } seen:
+                    return seen;
                 case { State: IndexState.Announced } seen:
                     await job.WaitForOlderLeasesAsync(lease).ConfigureAwait(false);
-                    // An index that is built again still has its old entries.
-                    await PurgeAsync(index.Section, seen).ConfigureAwait(false);
-                    await AdvanceAsync(index.Table.Keys, seen, IndexState.Building).ConfigureAwait(false);
+                    // The name may have older entries. The first tables had even those of references in partitions.
+                    await PurgeAsync(index.Table.Keys.EntriesOf(name, spansPartitions: false), seen)
+                        .ConfigureAwait(false);
+                    await AdvanceAsync(seen, IndexState.Building).ConfigureAwait(false);
                     break;
                 case { State: IndexState.Building } seen:
                     await job.WaitForOlderLeasesAsync(lease).ConfigureAwait(false);
-                    if (await FillAsync(index, seen).ConfigureAwait(false) && job.Report.ViolationCount > 0)
-                        throw new IndexBuildException(index.ToString(), job.Report);
-                    await AdvanceAsync(index.Table.Keys, seen, IndexState.Ready).ConfigureAwait(false);
-                    break;
+                    if (!await AddEntriesAsync(index, seen).ConfigureAwait(false))
+                        break;
+                    return job.Report.ViolationCount == 0
+                        ? seen
+                        : throw new IndexBuildException($"{index}", job.Report);
                 default:
-                    throw new IndexNotReadyException(
-                        $"{index} is being dropped: finish DropIndexAsync, and build it again"
-                    );
+                    throw new IndexNotReadyException($"{index} was dropped during its build: repeat the call");
             }
         }
     }
 
-    /// <returns>False if there was no such index.</returns>
-    public async Task<bool> DropAsync()
+    public async Task DropAsync(ulong id)
     {
-        ulong? id = null;
         while (true)
         {
             var lease = await job.ReadDefinitionAsync().ConfigureAwait(false);
-            var seen = lease?.Definition.Indexes.GetValueOrDefault(name);
-            id ??= seen?.Id;
-            if (seen is null || seen.Id != id)
-                return id is not null;
-            var keys = new TableKeys(job.Table, lease!.Definition.IsPartitioned);
-            if (seen.State is IndexState.Retiring or IndexState.Draining or IndexState.Purging)
+            if (lease?.Definition.Indexes.GetValueOrDefault(name) is not { } seen || seen.Id != id)
+                return;
+            if (!seen.IsLive)
                 await job.WaitForOlderLeasesAsync(lease).ConfigureAwait(false);
             if (seen.State == IndexState.Purging)
-                await PurgeAsync(keys.EntriesOf(name, spansPartitions: seen.IsExpiry || seen.Parent is not null), seen)
+                await PurgeAsync(seen.SectionOf(new(job.Table, lease.Definition.IsPartitioned), name), seen)
                     .ConfigureAwait(false);
-            IndexState? next = seen.State switch
-            {
-                IndexState.New or IndexState.Ready => IndexState.Retiring,
-                IndexState.Draining => IndexState.Purging,
-                IndexState.Purging => null,
-                _ => IndexState.Draining,
-            };
-            await AdvanceAsync(keys, seen, next).ConfigureAwait(false);
+            await AdvanceAsync(seen, seen.NextStateOfDrop).ConfigureAwait(false);
         }
-    }
-
-    /// <summary>Drops a reference to a table, even if the definition of the reference's own table is gone.</summary>
-    /// <inheritdoc cref="DropAsync" path="/returns"/>
-    public async Task<bool> DropReferenceAsync(string parent)
-    {
-        var existed = await DropAsync().ConfigureAwait(false);
-        await job.Catalog.RunAsync(UnlinkAsync, job.Cancellation).ConfigureAwait(false);
-        await job.Catalog.ReadLatestAsync(parent, job.Cancellation).ConfigureAwait(false);
-        return existed;
-
-        async Task UnlinkAsync(ITransaction transaction)
-        {
-            var child = await TableDefinition.ReadAsync(transaction, job.Table, job.Cancellation).ConfigureAwait(false);
-            if (child?.Indexes.ContainsKey(name) == true)
-                return;
-            var editor = new DefinitionEditor(transaction, job.Cancellation);
-            existed |= await editor.UnlinkAsync(parent, $"{job.Table}.{name}").ConfigureAwait(false);
-        }
-    }
-
-    public async Task<TableReport> VerifyAsync(IndexSchema index, bool repair)
-    {
-        var lease = await MigrationJob.RequireActiveAsync(job, index.Table).ConfigureAwait(false);
-        var seen = lease.Definition.Find(index);
-        if (seen is not { IsComplete: true } || !await CompareAsync(index, seen, repair).ConfigureAwait(false))
-            throw IndexNotReadyException.Of(index.ToString());
-        // Duplicates share one entry, which the correction of either record deletes. So another repair must follow.
-        if (repair && job.Report.ViolationCount > 0)
-            throw new IndexBuildException(index.ToString(), job.Report);
-        return job.Report;
     }
 
     /// <summary>Compares the entries with the records, and adds the differences to the job's report.</summary>
@@ -112,28 +66,25 @@ internal sealed class IndexJob(TableJob job, string name)
     private Func<TableDefinition, bool> HasState(IndexDefinition seen) =>
         definition => definition.Indexes.GetValueOrDefault(name) == seen;
 
-    private Task AdvanceAsync(TableKeys keys, IndexDefinition seen, IndexState? next) =>
-        job.Catalog.RunAsync(
-            async transaction =>
-            {
-                await new DefinitionEditor(transaction, job.Cancellation)
-                    .AdvanceAsync(job.Table, name, seen, next)
-                    .ConfigureAwait(false);
-                await transaction.DeleteAsync(keys.CheckpointOf(name, seen.Id), job.Cancellation).ConfigureAwait(false);
-            },
-            job.Cancellation
-        );
+    private Task AdvanceAsync(IndexDefinition seen, IndexState? next) =>
+        job.EditAsync(editor => editor.AdvanceAsync(job.Table, name, seen, next));
 
-    private Task<bool> FillAsync(IndexSchema index, IndexDefinition seen)
+    /// <inheritdoc cref="TableJob.ForEachBatchAsync" path="/returns"/>
+    private async Task<bool> AddEntriesAsync(IndexSchema index, IndexDefinition seen)
     {
         var keys = index.Table.Keys;
         var check = new IndexCheck(index, repair: true, job.Cancellation);
-        return job.ResumeAsync(
-            keys.CheckpointOf(name, seen.Id),
-            keys.Records.Bounds,
-            HasState(seen),
-            check.FindMissingAsync
-        );
+        var checkpoint = keys.CheckpointOf(name, seen.Id);
+        // A failed build has left no checkpoint, because the application may have corrected the function since.
+        var isResumed =
+            await job.Catalog.Client.GetAsync(checkpoint, job.Cancellation).ConfigureAwait(false) is not null;
+        return (
+                isResumed
+                || await job.ForEachBatchAsync(index.Section.Bounds, HasState(seen), check.FindStaleAsync)
+                    .ConfigureAwait(false)
+            )
+            && await job.ResumeAsync(checkpoint, keys.Records.Bounds, HasState(seen), check.FindMissingAsync)
+                .ConfigureAwait(false);
     }
 
     private Task<bool> PurgeAsync(TableSection section, IndexDefinition seen) =>

@@ -1,5 +1,3 @@
-using System.Text.Json.Nodes;
-
 namespace TiKvActors.Client.Tables;
 
 /// <summary>Activates a program's migrations, or gives all records the form of the newest one.</summary>
@@ -9,15 +7,15 @@ internal sealed class MigrationJob(TableJob job, TableSchema table)
 
     private int Newest => table.Codec.Newest;
 
-    /// <summary>
-    /// Returns the definition for a job that all programs must agree with. Creates the table if need be.
-    /// </summary>
+    /// <summary>Returns the definition for a job that all programs must agree with.</summary>
     /// <exception cref="TableDefinitionException">The program's migrations are not the active ones.</exception>
     public static async Task<DefinitionLease> RequireActiveAsync(TableJob job, TableSchema table)
     {
         await job.ReadDefinitionAsync().ConfigureAwait(false);
         var lease = await job.Catalog.OpenAsync(table, job.Cancellation).ConfigureAwait(false);
         job.Catalog.Compare(table, lease).CheckReader();
+        if (lease.Definition.RequiredMigration > table.Codec.Newest)
+            throw new TableDefinitionException(table.Codec.OutdatedError(lease.Definition.RequiredMigration));
         if (lease.Definition.Migration < table.Codec.Newest)
             throw new TableDefinitionException(
                 $"Migration({table.Codec.Newest}) of table {table.Name} is not active: call its MigrateAsync first"
@@ -30,33 +28,22 @@ internal sealed class MigrationJob(TableJob job, TableSchema table)
         while (true)
         {
             var lease = await job.ReadDefinitionAsync().ConfigureAwait(false);
+            // The table may have been dropped on purpose.
+            if (lease is null && Newest == 0)
+                return job.Report;
             if (lease is null)
-            {
-                await job.Catalog.CreateAsync(table, job.Cancellation).ConfigureAwait(false);
-                continue;
-            }
-
-            var seen = lease.Definition;
-            if (seen.IsLost)
-            {
-                await ReadAllRecordsAsync(seen).ConfigureAwait(false);
-                await job.EditAsync(editor => editor.AdoptAsync(table.FindRelated())).ConfigureAwait(false);
-                continue;
-            }
-
-            job.Catalog.Compare(table, lease).CheckReader();
-            seen.CheckIndexes(table);
-            if (seen.Migration == Newest)
-                return await FinishBuildsAsync(seen).ConfigureAwait(false);
-            if (seen.RequiredMigration < Newest)
-                await ShutOutOlderProgramsAsync(seen).ConfigureAwait(false);
-            else
-                await ActivateAsync(lease).ConfigureAwait(false);
+                await job.Catalog.CreateAsync(table, job.Cancellation, activates: true).ConfigureAwait(false);
+            else if (lease.Definition.IsLost)
+                await AdoptionJob.RunAsync(job, table).ConfigureAwait(false);
+            else if (await TakeNextStepAsync(lease).ConfigureAwait(false) is { } report)
+                return report;
         }
     }
 
     public async Task<TableReport> RewriteAsync()
     {
+        if (await job.ReadDefinitionAsync().ConfigureAwait(false) is null)
+            return job.Report;
         var lease = await RequireActiveAsync(job, table).ConfigureAwait(false);
         var checkpoint = table.Keys.CheckpointOf(RewriteJobName, (ulong)Newest);
         while (lease.Definition.OldestForm < Newest)
@@ -88,6 +75,28 @@ internal sealed class MigrationJob(TableJob job, TableSchema table)
         }
     }
 
+    /// <returns>Null unless that was the last one.</returns>
+    private async Task<TableReport?> TakeNextStepAsync(DefinitionLease lease)
+    {
+        job.Catalog.Compare(table, lease).CheckReader();
+        var map = await job.Catalog.MatcherOf(table).MapAsync(lease, job.Cancellation).ConfigureAwait(false);
+        if (
+            map.Stored.Find(stored => stored is { Schema: null, Differs: false, Definition.IsComplete: true }) is
+            { } unknown
+        )
+            throw new TableDefinitionException(unknown.Error!);
+        var seen = lease.Definition;
+        if (seen.Migration == Newest)
+            return await FinishAsync(map).ConfigureAwait(false);
+        if (map.IsShutOut)
+            throw new TableDefinitionException(map.FindWriteError()!);
+        if (seen.RequiredMigration < Newest)
+            await ShutOutOlderProgramsAsync(seen).ConfigureAwait(false);
+        else
+            await ActivateAsync(map, lease).ConfigureAwait(false);
+        return null;
+    }
+
     /// <summary>Changes only the JSON, so it keeps the members that the class lacks.</summary>
     private async Task<TableReport> RewriteBatchAsync(ITransaction transaction, List<Pair> pairs)
     {
@@ -103,18 +112,14 @@ internal sealed class MigrationJob(TableJob job, TableSchema table)
             RecordCodec.Mark(Newest, table.Codec.Upgrade(row.Value, Newest, transaction.Serializer));
     }
 
-    /// <summary>Finds a record that the program cannot read or index, while there is still a way back.</summary>
+    /// <summary>Finds a record that the program cannot read or index, before anything changes.</summary>
     private Task<bool> ReadAllRecordsAsync(TableDefinition seen)
     {
-        var indexes = table.Indexes.FindAll(index =>
-            seen.Indexes.GetValueOrDefault(index.Name) is { IsComplete: true }
-        );
+        var indexes = table.Indexes.FindAll(index => seen.FindComplete(index.Name)?.Number == index.Version);
         return job.ForEachBatchAsync(table.Keys.Records.Bounds, IsUnchanged, (transaction, pairs) =>
         {
             var rows = table.ReadAll(pairs, transaction.Serializer).ToList();
             indexes.ForEach(index => rows.ForEach(row => index.EntriesOf(row)));
-            if (seen.IsLost && table.ShapeFor(transaction.Serializer) is { } shape)
-                rows.ForEach(row => CheckKnowsMembers(row, shape, transaction.Serializer));
             return Task.FromResult(new TableReport { Records = rows.Count });
         });
 
@@ -122,92 +127,110 @@ internal sealed class MigrationJob(TableJob job, TableSchema table)
             now.RequiredMigration == seen.RequiredMigration && now.Defect == seen.Defect;
     }
 
-    /// <summary>The class gives a lost table its new shape, so later writes would drop what it lacks.</summary>
-    private void CheckKnowsMembers(Row row, RecordShape shape, ITikvSerializer serializer)
-    {
-        var stored = NamesIn(JsonNode.Parse(table.Codec.Upgrade(row.Value, Newest, serializer)));
-        var known = NamesIn(JsonNode.Parse(table.Serialize(row.Record, serializer)));
-        var declared = shape.Members.Keys.Select(RecordShape.JsonNameOf);
-        if (stored.Except(known).Except(declared).FirstOrDefault() is { } name)
-            throw new TableDefinitionException(
-                $"record {row.Key} of table {table.Name} has the member \"{name}\", which class "
-                    + $"{table.RecordType.Name} lacks: call MigrateAsync from a program that has it, or discard it with "
-                    + "a migration's Remove"
-            );
-
-        static IEnumerable<string> NamesIn(JsonNode? node) =>
-            node switch
-            {
-                JsonObject members => members.SelectMany(member => NamesIn(member.Value).Prepend(member.Key)),
-                JsonArray items => items.SelectMany(NamesIn),
-                _ => [],
-            };
-    }
-
     private async Task ShutOutOlderProgramsAsync(TableDefinition seen)
     {
-        if (await ReadAllRecordsAsync(seen).ConfigureAwait(false))
-            await job.EditAsync(editor => editor.ChangeAsync(table.Name, seen, now => now.RequiredMigration = Newest))
-                .ConfigureAwait(false);
-    }
-
-    private async Task ActivateAsync(DefinitionLease lease)
-    {
-        await job.WaitForOlderLeasesAsync(lease).ConfigureAwait(false);
-        var seen = lease.Definition;
-        var changed = new List<IndexSchema>();
-        foreach (var index in table.Indexes)
-        {
-            if (
-                seen.Indexes.TryGetValue(index.Name, out var stored)
-                && await HasChangedAsync(index, stored).ConfigureAwait(false)
-            )
-                changed.Add(index);
-        }
-
-        var shape = job.Catalog.Compare(table, lease).MigratedShape!.Copy();
-        var own = table.ShapeFor(job.Catalog.Client.Serializer)!;
-        // What the functions of the steps return has the shape that the class gives it.
-        foreach (
-            var path in shape.Members.Where(member => member.Value == RecordShape.Opaque).Select(m => m.Key).ToList()
-        )
-            shape.CopyFrom(own, path, path);
-        await job.EditAsync(editor => editor.ChangeAsync(table.Name, seen, now => Activate(editor, now)))
+        if (!await ReadAllRecordsAsync(seen).ConfigureAwait(false))
+            return;
+        await job.BeginChangeAsync(table).ConfigureAwait(false);
+        await job.EditAsync(editor => editor.ChangeAsync(table.Name, seen, now => now.RequiredMigration = Newest))
             .ConfigureAwait(false);
-
-        void Activate(DefinitionEditor editor, TableDefinition definition)
-        {
-            foreach (var (number, migration) in table.Codec.Migrations.Where(own => own.Key > definition.Migration))
-                definition.Migrations[number] = migration.ToString();
-            definition.Migration = Newest;
-            definition.Shape = shape;
-            definition.NewMembers.Clear();
-            changed.ForEach(index => definition.Indexes[index.Name] = editor.NewIndex(index, IndexState.Announced));
-        }
     }
 
-    /// <summary>Returns whether an index has to be built again.</summary>
-    private async Task<bool> HasChangedAsync(IndexSchema index, IndexDefinition stored)
+    /// <summary>Builds the indexes whose entries change, and activates the migrations together with them.</summary>
+    private async Task ActivateAsync(IndexMap map, DefinitionLease lease)
     {
-        var isSameIndex = (stored with { Type = index.Type.Name }).Matches(index);
-        if (!isSameIndex || !(stored.IsComplete || stored.IsBeingBuilt))
-            return false;
-        if (stored.IsBeingBuilt || !stored.Matches(index))
+        var change = new IndexChange(job, table);
+        var changed = new List<IndexSchema>();
+        var seen = lease.Definition;
+        await job.BeginChangeAsync(table).ConfigureAwait(false);
+        await job.WaitForOlderLeasesAsync(lease).ConfigureAwait(false);
+        try
+        {
+            // Older programs have written until now.
+            if (!await ReadAllRecordsAsync(seen).ConfigureAwait(false))
+                return;
+            foreach (var stored in map.Stored.Where(stored => stored.Definition.IsComplete))
+            {
+                if (await HasChangedAsync(stored).ConfigureAwait(false))
+                    changed.Add(stored.Schema?.Declared ?? SuccessorOf(stored));
+            }
+        }
+        catch (Exception e) when (IndexChange.IsCausedByRecords(e))
+        {
+            await change.AbandonAsync([], isMigration: true).ConfigureAwait(false);
+            throw;
+        }
+
+        await change.ReplaceAsync(changed, seen, Activate).ConfigureAwait(false);
+
+        bool Activate(TableDefinition now)
+        {
+            // If the change was undone in between, older programs may have written again.
+            var isChecked =
+                changed.Count == 0 ? now.Revision == seen.Revision : CompleteIn(now).SetEquals(CompleteIn(seen));
+            if (!isChecked || now.RequiredMigration != Newest || now.Migration == Newest)
+                return false;
+            var serializer = job.Catalog.Client.Serializer;
+            var shape = new Compatibility(table, now, serializer).MigratedShape!;
+            // What the functions of the steps return has the shape that the class gives it.
+            foreach (
+                var path in shape
+                    .Members.Where(member => member.Value == RecordShape.Opaque)
+                    .Select(m => m.Key)
+                    .ToList()
+            )
+                shape.CopyFrom(table.ShapeFor(serializer)!, path, path);
+            foreach (var (number, migration) in table.Codec.Migrations.Where(own => own.Key > now.Migration))
+                now.Migrations[number] = migration.ToString();
+            now.Migration = Newest;
+            now.Shape = shape;
+            now.NewMembers.Clear();
+            return true;
+        }
+
+        static HashSet<(string, ulong)> CompleteIn(TableDefinition definition) =>
+            [.. definition.Indexes.Where(index => index.Value.IsComplete).Select(index => (index.Key, index.Value.Id))];
+    }
+
+    private IndexSchema SuccessorOf(MappedIndex stored)
+    {
+        var name = TableDefinition.NameOf(stored.Name);
+        return table.FindIndex(name, stored.Definition.Number)
+            ?? table.NewestIndexes.First(index => index.Name == name);
+    }
+
+    /// <summary>Returns whether the migrated records have other entries than an index.</summary>
+    private async Task<bool> HasChangedAsync(MappedIndex stored)
+    {
+        if (stored.Schema is not { } index)
             return true;
         var before = job.Report;
-        await new IndexJob(job, index.Name).CompareAsync(index, stored, repair: false).ConfigureAwait(false);
+        await new IndexJob(job, stored.Name)
+            .CompareAsync(index, stored.Definition, repair: false)
+            .ConfigureAwait(false);
         var hasChanged = job.Report.Differences > before.Differences;
         // The build finds them again.
         job.Report = before with { Records = job.Report.Records };
         return hasChanged;
     }
 
-    private async Task<TableReport> FinishBuildsAsync(TableDefinition seen)
+    /// <summary>Finishes the builds and the drops that have begun.</summary>
+    private async Task<TableReport> FinishAsync(IndexMap map)
     {
-        // This also tells older programs of the class's new members, which a first write would have to wait for.
-        await job.Catalog.OpenAsync(table, job.Cancellation).ConfigureAwait(false);
-        foreach (var index in table.Indexes.Where(index => seen.Find(index) is { IsBeingBuilt: true }))
-            await new IndexJob(job, index.Name).BuildAsync(index).ConfigureAwait(false);
+        job.EndChange();
+        var change = new IndexChange(job, table);
+        foreach (var index in table.NewestIndexes)
+        {
+            var begun = map.Stored.Find(stored =>
+                TableDefinition.NameOf(stored.Name) == index.Name && stored.Definition.IsBeingBuilt
+            );
+            if (begun is not null && (begun.Schema is not null || map.FindComplete(index.Name) is null))
+                await change.BuildAsync(begun.Schema?.Declared ?? index).ConfigureAwait(false);
+            await change.FinishDropsAsync(index.Name).ConfigureAwait(false);
+        }
+
+        // This tells older programs of the class's new members, which a first write would have to wait for.
+        await WriteRules.OpenAsync(job.Catalog, table, isDeletion: false, job.Cancellation).ConfigureAwait(false);
         return job.Report;
     }
 }

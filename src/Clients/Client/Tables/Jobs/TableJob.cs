@@ -1,4 +1,5 @@
 using TiKvActors.Client.Reads;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Client.Tables;
 
@@ -21,6 +22,14 @@ internal sealed class TableJob(
     public const int MaxBatchKeys = 512;
     public const int MaxBatchBytes = 1 << 20;
 
+    /// <summary>How long a change may show no sign of life, before a program that it keeps from writing undoes it.</summary>
+    public static readonly TimeSpan ChangeTimeout = TimeSpan.FromSeconds(30);
+
+    /// <summary>The key of the heartbeat while the job is changing the table; otherwise null.</summary>
+    private TupleKey? _heartbeat;
+
+    private ulong _nextHeartbeat;
+
     public TableCatalog Catalog { get; } = TableCatalog.Of(transactions);
 
     public string Table => table;
@@ -35,10 +44,33 @@ internal sealed class TableJob(
     /// <returns>Null if the table doesn't exist.</returns>
     public Task<DefinitionLease?> ReadDefinitionAsync() => Catalog.ReadLatestAsync(table, cancellation);
 
+    /// <exception cref="TableDefinitionException">The program cannot read the table, or it is gone.</exception>
+    public async Task<IndexMap> ReadMapAsync(TableSchema schema)
+    {
+        var lease = await ReadDefinitionAsync().ConfigureAwait(false)
+            ?? throw new TableDefinitionException($"table {table} was dropped");
+        Catalog.Compare(schema, lease).CheckReader();
+        return await Catalog.MatcherOf(schema).MapAsync(lease, cancellation).ConfigureAwait(false);
+    }
+
+    /// <summary>Shows signs of life from now on, because the next steps may keep other programs from writing.</summary>
+    public Task BeginChangeAsync(TableSchema schema)
+    {
+        _heartbeat = schema.Keys.Heartbeat;
+        _nextHeartbeat = 0;
+        return KeepAliveAsync();
+    }
+
+    public void EndChange() => _heartbeat = null;
+
     public Task EditAsync(Func<DefinitionEditor, Task> edit) => Catalog.EditAsync(edit, cancellation);
 
     /// <inheritdoc cref="TableCatalog.WaitForOlderLeasesAsync"/>
-    public Task WaitForOlderLeasesAsync(DefinitionLease lease) => Catalog.WaitForOlderLeasesAsync(lease, cancellation);
+    public async Task WaitForOlderLeasesAsync(DefinitionLease lease)
+    {
+        await KeepAliveAsync().ConfigureAwait(false);
+        await Catalog.WaitForOlderLeasesAsync(lease, cancellation).ConfigureAwait(false);
+    }
 
     public void AddToReport(TableReport done)
     {
@@ -83,6 +115,7 @@ internal sealed class TableJob(
         var limit = MaxBatchKeys;
         while (true)
         {
+            await KeepAliveAsync().ConfigureAwait(false);
             var mayContinue = false;
             List<Pair> pairs = [];
             TableReport? done = null;
@@ -114,7 +147,10 @@ internal sealed class TableJob(
                 if (pairs.Count > 1)
                     limit = pairs.Count / 2;
                 done = null;
-                pairs = await ReadBatchAsync(transaction, range, limit).ConfigureAwait(false);
+                pairs = await ReadBatchAsync(
+                        transaction.ScanAsync(range, new ScanOptions { Limit = limit }, cancellation)
+                    )
+                    .ConfigureAwait(false);
                 var lease = await ReadDefinitionAsync().ConfigureAwait(false);
                 mayContinue = lease is not null && isCurrent(lease.Definition);
                 if (!mayContinue || pairs.Count == 0)
@@ -125,11 +161,11 @@ internal sealed class TableJob(
         }
     }
 
-    private async Task<List<Pair>> ReadBatchAsync(ITransaction transaction, KeyRange range, int limit)
+    /// <summary>Returns as many of the first pairs as a batch should hold.</summary>
+    public static async Task<List<Pair>> ReadBatchAsync(IAsyncEnumerable<Pair> scan)
     {
         var pairs = new List<Pair>();
         var bytes = 0;
-        var scan = transaction.ScanAsync(range, new ScanOptions { Limit = limit }, cancellation);
         await foreach (var pair in scan.ConfigureAwait(false))
         {
             pairs.Add(pair);
@@ -139,5 +175,18 @@ internal sealed class TableJob(
         }
 
         return pairs;
+    }
+
+    private Task KeepAliveAsync()
+    {
+        var now = Catalog.Client.Context.EstimatedTimestamp;
+        if (_heartbeat is not { } key || now < _nextHeartbeat)
+            return Task.CompletedTask;
+        _nextHeartbeat = now + DefinitionLease.Duration;
+        var end = now + (ulong)TimestampLayout.Compose((long)ChangeTimeout.TotalMilliseconds, 0);
+        return Catalog.RunAsync(
+            transaction => transaction.PutAsync(key, new TupleKey(end), cancellation),
+            cancellation
+        );
     }
 }

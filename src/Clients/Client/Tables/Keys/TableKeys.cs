@@ -16,11 +16,18 @@ internal sealed class TableKeys
         _shared = isPartitioned ? _table.Append(null) : _table;
         IsPartitioned = isPartitioned;
         Records = new TableSection(_table, "record", isPartitioned);
+        Samples = new TableSection(_shared, "samples", isPartitioned: false);
     }
 
     public bool IsPartitioned { get; }
 
     public TableSection Records { get; }
+
+    /// <summary>The <see cref="IndexSamples"/>, by the stored names of their indexes.</summary>
+    public TableSection Samples { get; }
+
+    /// <summary>The key with the timestamp at which the job that is changing the table counts as dead.</summary>
+    public TupleKey Heartbeat => CheckpointOf("$change", 0);
 
     public static TupleKey DefinitionOf(string table) => new($"table:{table}");
 
@@ -36,6 +43,8 @@ internal sealed class TableKeys
     /// </param>
     public TableSection EntriesOf(string index, bool spansPartitions) =>
         spansPartitions ? new(_shared, $"by:{index}", isPartitioned: false) : new(_table, $"by:{index}", IsPartitioned);
+
+    public TupleKey SamplesOf(string index) => Samples.KeyOf(new TupleKey(index));
 
     /// <summary>Returns the key whose value says where a later call resumes a job.</summary>
     public TupleKey CheckpointOf(string job, ulong id) => _shared.Append("job", job, id);
@@ -71,6 +80,16 @@ internal sealed class TableSection(TupleKey prefix, string name, bool isPartitio
             return null;
         parts.RemoveAt(NamePosition);
         return parts;
+    }
+
+    /// <summary>Returns the primary key to which an entry of an index points; null if it is malformed.</summary>
+    public TupleKey? OwnerOf(Pair entry)
+    {
+        var part =
+            entry.Value.Length == 0
+                ? PartsOf(entry.Key)?.LastOrDefault()
+                : TupleEncoding.TryReadParts(entry.Value)?.FirstOrDefault();
+        return part is List<object?> { Count: > 0 } owner ? TupleKey.FromParts(owner) : null;
     }
 
     public bool Contains(Pair pair) => PartsOf(pair.Key) is not null;

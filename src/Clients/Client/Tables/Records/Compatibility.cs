@@ -49,7 +49,7 @@ internal sealed class Compatibility
         if (ReadError is not null)
             return;
         var written = _own.Copy();
-        PendingError = Revert(written) ?? CheckIndexes(stored);
+        PendingError = Revert(written);
         if (PendingError is not null)
             return;
 
@@ -221,8 +221,8 @@ internal sealed class Compatibility
     private string? CheckMigrations()
     {
         var codec = _table.Codec;
-        if (codec.Newest < _definition.RequiredMigration)
-            return codec.OutdatedError(_definition.RequiredMigration);
+        if (codec.Newest < _definition.Migration)
+            return codec.OutdatedError(_definition.Migration);
         for (var number = _definition.OldestForm + 1; number <= codec.Newest; number++)
         {
             if (codec.Migrations.GetValueOrDefault(number) is not { Steps.Count: > 0 } own)
@@ -301,32 +301,5 @@ internal sealed class Compatibility
         }
 
         return null;
-    }
-
-    /// <summary>
-    /// Looks for a pending step that may change indexed values although the index's function is the same. Older and
-    /// newer programs would then disagree about the entries.
-    /// </summary>
-    private string? CheckIndexes(RecordShape stored)
-    {
-        foreach (var index in _pending.Count == 0 ? [] : _table.Indexes)
-        {
-            if (!_definition.Indexes.TryGetValue(index.Name, out var built))
-                continue;
-            if (built.Type != index.Type.Name)
-                return $"{index} has the values {built.Type} for older programs";
-            if (_pending.Find(step => MayChange(step, built)) is { } suspect)
-                return $"the step {suspect} may change the values of {index}";
-        }
-
-        return null;
-
-        bool MayChange(MigrationStep step, IndexDefinition built) =>
-            step.Kind switch
-            {
-                StepKind.Convert => stored.KindOf(step.Path) == _own!.KindOf(step.Path),
-                StepKind.Add => stored.AddedAt.TryGetValue(step.Path, out var addedAt) && addedAt < built.Id,
-                _ => false,
-            };
     }
 }
