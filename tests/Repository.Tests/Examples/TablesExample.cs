@@ -62,6 +62,20 @@ internal static class TablesExample
 
     // end
 
+    // begin
+    public record User(int Id, string Email);
+
+    public static class Accounts
+    {
+        public static readonly TikvTable<User, int> Users = new("user", u => u.Id);
+        public static readonly TikvUniqueIndex<User, string> ByExactEmail = Users.UniqueIndex("email", u => u.Email);
+        public static readonly TikvUniqueIndex<User, string> ByEmail = Users
+            .UniqueIndex("email", u => u.Email.ToLowerInvariant())
+            .Version(2);
+    }
+
+    // end
+
     public static async Task RunAsync(ITikvClient client, TextWriter console)
     {
         // begin
@@ -136,6 +150,19 @@ internal static class TablesExample
         await Catalog.Products.RewriteAsync(client.Transactions, new Progress<TableReport>(console.WriteLine));
         // end
         Assert.Equal(new(1, "Fig", "42") { Currency = "EUR" }, await Catalog.Products.GetAsync(client.Transactions, 1));
+        await LogInAsync(client, "Ada@example.com");
+    }
+
+    private static async Task LogInAsync(ITikvClient client, string email)
+    {
+        await client.Transactions.RunAsync(txn => Accounts.Users.InsertAsync(txn, new(1, email)));
+        // begin
+        using var snapshot = await client.Transactions.SnapshotAsync();
+        var user = await Accounts.ByEmail.IsReadyAsync(snapshot)
+            ? await Accounts.ByEmail.GetAsync(snapshot, email.ToLowerInvariant())
+            : await Accounts.ByExactEmail.GetAsync(snapshot, email);
+        // end
+        Assert.Equal(1, user?.Id);
     }
 
     private sealed record OldProduct(int Id, string Name, int Sku);
