@@ -49,10 +49,7 @@ class UserEndpoints(ITransactionClient transactions, Tokens tokens)
     private Task<IResult> ConfirmAsync(string code) =>
         transactions.RunAsync(async transaction =>
         {
-            // An expired record can be read until it is deleted.
-            var confirmation = await Db.Confirmations.GetAsync(transaction, code);
-            if (confirmation is null || confirmation.Expires < DateTime.UtcNow)
-                throw NotFound("confirmation");
+            var confirmation = await Db.Confirmations.GetAsync(transaction, code) ?? throw NotFound("confirmation");
             var user = await Db.Users.GetAsync(transaction, confirmation.User) ?? throw NotFound("user");
             await Db.Users.PutAsync(transaction, user with { ConfirmedEmail = confirmation.Email });
             await Db.Confirmations.DeleteAsync(transaction, code);
