@@ -20,8 +20,10 @@ internal sealed class Instance(Releases releases, Release release, string cluste
         await Eventually.TrueAsync(() => HasExited || Output.Contains("Application started"), () => Output);
         Assert.False(HasExited, Output);
         _http.BaseAddress = new Uri(Regex.Match(Output, @"Now listening on: (\S+)").Groups[1].Value);
-        Assert.Equal("Healthy", await _http.GetStringAsync("/health"));
+        Assert.Equal("Healthy", await GetHealthAsync());
     }
+
+    public Task<string> GetHealthAsync() => _http.GetStringAsync("/health");
 
     public async Task<HttpResponseMessage> SendAsync(Request request)
     {

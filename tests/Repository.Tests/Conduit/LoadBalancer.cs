@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using System.Net;
 using System.Text.Json.Nodes;
 
 namespace TiKvActors.Repository.Tests.Conduit;
@@ -36,8 +37,9 @@ internal sealed class LoadBalancer
 
     /// <summary>Sends a request that must succeed.</summary>
     /// <param name="removedIn">The first release without this endpoint; null if all releases have it.</param>
+    /// <param name="refusal">The status of an error that is a correct response too.</param>
     /// <returns>Null if no instance has the endpoint.</returns>
-    public async Task<Response?> SendAsync(Request request, Release? removedIn = null)
+    public async Task<Response?> SendAsync(Request request, Release? removedIn = null, HttpStatusCode? refusal = null)
     {
         if (Acquire(removedIn) is not { } instance)
             return null;
@@ -47,10 +49,11 @@ internal sealed class LoadBalancer
             using var response = await instance.SendAsync(request);
             var body = await response.Content.ReadAsStringAsync();
             var description = $"{request} on release {instance.Release}";
-            if (!response.IsSuccessStatusCode)
+            var isRefusal = response.StatusCode == refusal;
+            if (!response.IsSuccessStatusCode && !isRefusal)
                 Assert.Fail($"{description}: {response.StatusCode} {body}\n{instance.Output}");
             _completed.Enqueue((watch.Elapsed, description));
-            return new Response(instance.Release, JsonNode.Parse(body.Length == 0 ? "{}" : body)!);
+            return new Response(instance.Release, JsonNode.Parse(body.Length == 0 ? "{}" : body)!, isRefusal);
         }
         finally
         {
@@ -85,4 +88,4 @@ internal sealed class LoadBalancer
 }
 
 /// <param name="Release">The release of the instance that has answered.</param>
-internal sealed record Response(Release Release, JsonNode Json);
+internal sealed record Response(Release Release, JsonNode Json, bool IsRefusal);

@@ -7,10 +7,16 @@ internal enum Release
 {
     Original,
 
-    /// <summary>An article's <c>Description</c> is renamed to <c>Summary</c>. The HTTP API stays the same.</summary>
+    /// <summary>
+    /// An article's <c>Description</c> is renamed to <c>Summary</c>. The HTTP API stays the same. The index of addresses
+    /// also has a version 2, which ignores a tag like that in <c>ada+news@x.org</c>.
+    /// </summary>
     Summary,
 
-    /// <summary>Articles have a required <c>Language</c>: "en" for new ones, and "unknown" for older ones.</summary>
+    /// <summary>
+    /// Articles have a required <c>Language</c>: "en" for new ones, and "unknown" for older ones. The index of addresses
+    /// has only version 2.
+    /// </summary>
     Language,
 
     /// <summary>The endpoints for comments are gone, and so are the steps of the migrations.</summary>
@@ -35,10 +41,13 @@ internal sealed class Releases : IDisposable
     public async Task BuildAsync()
     {
         ReferenceCompiledLibraries();
+        UseCheapPasswordHashes();
         Save(Release.Original);
         RenameDescription();
+        AddEmailIndexVersion();
         Save(Release.Summary);
         AddLanguage();
+        RemoveOldEmailIndexVersion();
         Save(Release.Language);
         RemoveMigrationSteps();
         RemoveCommentEndpoints();
@@ -62,6 +71,14 @@ internal sealed class Releases : IDisposable
             )
         );
 
+    /// <summary>Lets logins spend their time in the database.</summary>
+    private void UseCheapPasswordHashes() =>
+        Replace(
+            "UserEndpoints.cs",
+            "_hasher = new();",
+            "_hasher = new(Microsoft.Extensions.Options.Options.Create(new PasswordHasherOptions { IterationCount = 1 }));"
+        );
+
     private void RenameDescription()
     {
         Replace("Db.cs", "string Description,", "string Summary,");
@@ -73,6 +90,54 @@ internal sealed class Releases : IDisposable
             "static class Db\n{",
             """static class Db { static Db() { Articles.Migration(1).Rename("description", "summary"); }"""
         );
+    }
+
+    private void AddEmailIndexVersion()
+    {
+        Replace(
+            "Db.cs",
+            "public static readonly TikvQueue<WelcomeMail>",
+            """
+            public static readonly TikvUniqueIndex<User, string> UserByMailbox =
+                Users.UniqueIndex("email", u => Mailbox(u.Email)).Version(2);
+
+            public static string Mailbox(string email) =>
+                System.Text.RegularExpressions.Regex.Replace(email.ToLowerInvariant(), @"\+[^@]*", "");
+
+            public static readonly TikvQueue<WelcomeMail>
+            """
+        );
+        Replace(
+            "UserEndpoints.cs",
+            "var user = await Db.UserByEmail.GetAsync(transactions, email.ToLowerInvariant());",
+            """
+            using var snapshot = await transactions.SnapshotAsync();
+            var user = await Db.UserByMailbox.IsReadyAsync(snapshot)
+                ? await Db.UserByMailbox.GetAsync(snapshot, Db.Mailbox(email))
+                : await Db.UserByEmail.GetAsync(snapshot, email.ToLowerInvariant());
+            """
+        );
+        Replace(
+            "Program.cs",
+            "var builder =",
+            """
+            if (args is ["build", var endpoints])
+            {
+                await using var client = new TikvClient(endpoints);
+                await Db.UserByMailbox.BuildAsync(client.Transactions);
+                return;
+            }
+
+            var builder =
+            """
+        );
+    }
+
+    private void RemoveOldEmailIndexVersion()
+    {
+        Remove("Db.cs", @"public static readonly \S+ string> UserByEmail[^;]*;");
+        Remove("UserEndpoints.cs", @"await Db\.UserByMailbox\.IsReadyAsync\(snapshot\)\s*\?");
+        Remove("UserEndpoints.cs", @": await Db\.UserByEmail[^;]*");
     }
 
     private void AddLanguage()

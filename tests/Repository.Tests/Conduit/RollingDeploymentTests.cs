@@ -5,12 +5,12 @@ using Xunit.Abstractions;
 
 namespace TiKvActors.Repository.Tests.Conduit;
 
-/// <summary>Takes two instances of Conduit through its <see cref="Releases"/>, while authors use them.</summary>
+/// <summary>Takes two instances of Conduit through its <see cref="Releases"/>, while people use them.</summary>
 [Trait("Tier", "Full")]
 [Collection(nameof(PackageTests))]
 public sealed class RollingDeploymentTests : IAsyncLifetime
 {
-    /// <summary>The rounds that each author completes after each step of a deployment.</summary>
+    /// <summary>The rounds that each author and visitor completes after each step of a deployment.</summary>
     private const int RoundsPerStep = 3;
 
     private readonly ITestOutputHelper _output;
@@ -21,6 +21,7 @@ public sealed class RollingDeploymentTests : IAsyncLifetime
     private readonly List<Instance> _started = [];
     private readonly Queue<Instance> _serving = [];
     private readonly List<Author> _authors;
+    private readonly List<Visitor> _visitors;
     private readonly CancellationTokenSource _stop = new();
     private List<Task> _load = [];
 
@@ -28,6 +29,7 @@ public sealed class RollingDeploymentTests : IAsyncLifetime
     {
         _output = output;
         _authors = [new(_balancer, "ada"), new(_balancer, "bob"), new(_balancer, "eve")];
+        _visitors = [new(_balancer, "Kim"), new(_balancer, "Lee")];
     }
 
     private ITransactionClient Transactions => _cluster.Client.Transactions;
@@ -44,7 +46,7 @@ public sealed class RollingDeploymentTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Conduit_renames_a_member_adds_a_required_one_and_drops_a_table_without_a_failed_request()
+    public async Task Conduit_changes_members_and_a_unique_index_and_drops_a_table_without_a_failed_request()
     {
         await _releases.BuildAsync();
         await _cluster.ReadyAsync();
@@ -53,6 +55,7 @@ public sealed class RollingDeploymentTests : IAsyncLifetime
 
         await RollAsync(Release.Summary);
         await MigrateAsync(Release.Summary, migration: 1);
+        await BuildEmailIndexAsync();
 
         await RollAsync(Release.Language);
         await MigrateAsync(Release.Language, migration: 2);
@@ -66,7 +69,9 @@ public sealed class RollingDeploymentTests : IAsyncLifetime
         await _stop.CancelAsync();
         await Task.WhenAll(_load);
         await Task.WhenAll(_authors.Select(author => author.CheckAllAsync()));
+        await Task.WhenAll(_visitors.Select(visitor => visitor.CheckAllAsync()));
         await CheckStoredDataAsync();
+        await CheckStoredUsersAsync();
         Log($"checked all data: {_balancer.TakeSummary()}");
     }
 
@@ -76,6 +81,7 @@ public sealed class RollingDeploymentTests : IAsyncLifetime
         await AddInstanceAsync(Release.Original);
         await Task.WhenAll(_authors.Select(author => author.RegisterAsync()));
         _load = _authors.ConvertAll(author => Task.Run(() => author.RunAsync(_stop.Token)));
+        _load.AddRange(_visitors.Select(visitor => Task.Run(() => visitor.RunAsync(_stop.Token))));
         await KeepServingAsync("deployed the first release");
     }
 
@@ -115,6 +121,23 @@ public sealed class RollingDeploymentTests : IAsyncLifetime
         await KeepServingAsync($"activated migration {migration}");
     }
 
+    /// <summary>Builds version 2 of the index that logins use, while all instances declare both versions.</summary>
+    private async Task BuildEmailIndexAsync()
+    {
+        Assert.All(_visitors, visitor => Assert.False(visitor.TagsAreIgnored));
+        foreach (var instance in _serving)
+            Assert.Equal("Degraded", await instance.GetHealthAsync());
+        LogAccounts();
+
+        await Programs.RunAsync("dotnet", _releases.ProgramOf(Release.Summary), "build", _cluster.Endpoints);
+        await KeepServingAsync("built version 2 of the index of addresses");
+
+        Assert.All(_visitors, visitor => Assert.True(visitor.TagsAreIgnored));
+        foreach (var instance in _serving)
+            Assert.Equal("Healthy", await instance.GetHealthAsync());
+        LogAccounts();
+    }
+
     private async Task AddInstanceAsync(Release release)
     {
         var instance = await StartAsync(release);
@@ -130,15 +153,20 @@ public sealed class RollingDeploymentTests : IAsyncLifetime
         return instance;
     }
 
-    /// <summary>Waits until each author has completed some more rounds. Throws if a request has failed.</summary>
+    /// <summary>Waits until everyone has completed some more rounds. Throws if a request has failed.</summary>
     private async Task KeepServingAsync(string step)
     {
-        foreach (var (author, goal) in _authors.ConvertAll(author => (author, author.Rounds + RoundsPerStep)))
-            await Eventually.TrueAsync(() => author.Rounds >= goal || _load.Exists(task => task.IsCompleted), step);
+        var goals = CountRounds().ConvertAll(rounds => rounds + RoundsPerStep);
+        await Eventually.TrueAsync(() => HasReachedGoals() || _load.Exists(task => task.IsCompleted), step);
         if (_load.Find(task => task.IsCompleted) is { } failed)
             await failed;
         Log($"{step}: {_balancer.TakeSummary()}");
+
+        bool HasReachedGoals() => CountRounds().Zip(goals, (rounds, goal) => rounds >= goal).All(reached => reached);
     }
+
+    private List<int> CountRounds() =>
+        [.. _authors.Select(author => author.Rounds), .. _visitors.Select(visitor => visitor.Rounds)];
 
     private async Task CheckStoredDataAsync()
     {
@@ -158,11 +186,29 @@ public sealed class RollingDeploymentTests : IAsyncLifetime
         Log($"articles: {string.Join(", ", expected.CountBy(article => article.Creator).OrderBy(count => count.Key))}");
     }
 
+    private async Task CheckStoredUsersAsync()
+    {
+        var users = new TikvTable<StoredUser, Guid>("user", user => user.Id);
+        var stored = await users.ScanAsync(Transactions).ToListAsync();
+        Assert.Equal(_authors.Count + _visitors.Sum(visitor => visitor.Addresses.Count), stored.Count);
+        Assert.Distinct(stored.Select(user => user.Email), StringComparer.OrdinalIgnoreCase);
+        LogAccounts();
+    }
+
     /// <summary>Counts the table's definition, records and index entries.</summary>
     private Task<long> CountCommentKeysAsync() =>
         Transactions.CountAsync(KeyRange.Prefix((TikvBytes)new TupleKey("table:comment")));
 
+    private void LogAccounts() =>
+        Log(
+            $"so far {_visitors.Sum(visitor => visitor.Rounds)} registrations, "
+                + $"{_visitors.Sum(visitor => visitor.Logins)} logins, "
+                + $"{_visitors.Sum(visitor => visitor.RefusedDuplicates)} refused duplicates"
+        );
+
     private void Log(string message) => _output.WriteLine($"{_watch.Elapsed.TotalSeconds, 4:F0} s: {message}");
 
     private sealed record StoredArticle(Guid Id, string Slug, string Summary, string Language);
+
+    private sealed record StoredUser(Guid Id, string Email);
 }
