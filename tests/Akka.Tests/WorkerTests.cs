@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Text.Json.Serialization;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging.Abstractions;
 using TiKvActors.Client;
@@ -9,7 +10,7 @@ using TiKvActors.Client.Tables;
 
 namespace TiKvActors.Akka.Tests;
 
-/// <summary>Tests the workers of queues, and the deletion of expired records.</summary>
+/// <summary>Tests the workers of queues, the deletion of expired records, and the health check of tables.</summary>
 [Collection(nameof(SharedCluster))]
 public sealed class WorkerTests(SharedCluster shared) : IDisposable
 {
@@ -233,16 +234,16 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
         carts.MultiReference("owner", sessions, cart => cart.IsPaid ? [] : [(cart.Id % 3, cart.Id)], OnDelete.Cascade);
         carts.MultiReference("payer", sessions, cart => cart.IsPaid ? [(cart.Id % 3, cart.Id)] : []);
         var past = DateTimeOffset.UtcNow.AddMinutes(-1);
+        Session[] expired = [.. Enumerable.Range(0, 300).Select(id => new Session(id, past))];
         Session[] staying = [new(300, null), new(301, DateTimeOffset.MinValue.AddDays(30)), new(302, past.AddHours(1))];
         await Transactions.RunAsync(async transaction =>
         {
-            await sessions.BatchPutAsync(
-                transaction,
-                [.. Enumerable.Range(0, 300).Select(id => new Session(id, past))]
-            );
+            // An expired record gets no children, so the sessions expire afterwards.
+            await sessions.BatchPutAsync(transaction, [.. expired.Select(session => session with { Expires = null })]);
             await sessions.BatchPutAsync(transaction, staying);
             await carts.BatchPutAsync(transaction, [new(0, IsPaid: true), new(1, false), new(299, IsPaid: true)]);
         });
+        await Transactions.RunAsync(transaction => sessions.BatchPutAsync(transaction, expired));
 
         var sweeper = new ExpirySweeper(Transactions, sessions.Schema, NullLogger.Instance);
         var unreadable = new TupleKey($"table:{sessions.Name}", 2, "record", 5);
@@ -252,14 +253,47 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
         Assert.Equal(0, await sweeper.SweepAsync(default));
         await Transactions.RunAsync(transaction => transaction.PutAsync(unreadable, original!));
 
-        Assert.Equal(
-            [0, 5, 299, 300, 301, 302],
-            await sessions.ScanAsync(Transactions).Select(s => s.Id).Order().ToListAsync()
-        );
+        Assert.Equal([0, 5, 299, 300, 301, 302], await FindStoredAsync());
+        Assert.Equal([300, 301, 302], await sessions.ScanAsync(Transactions).Select(s => s.Id).Order().ToListAsync());
         Assert.Equal([0, 299], await carts.ScanAsync(Transactions).Select(cart => cart.Id).ToListAsync());
         await carts.ClearAsync(Transactions);
         await StartAsync(services => services.AddTikvExpiry(sessions));
-        await Eventually.TrueAsync(async () => await byExpiry.CountAsync(Transactions) == 1, "the service has swept");
+        await Eventually.TrueAsync(async () => await FindStoredAsync() is [300, 301, 302], "the service has swept");
+        Assert.Equal(1, await byExpiry.CountAsync(Transactions));
+
+        // The table's queries don't see expired records.
+        async Task<List<int>> FindStoredAsync()
+        {
+            var table = $"table:{sessions.Name}";
+            var pairs = await Transactions.ScanAsync(KeyRange.Prefix(new TupleKey(table))).ToListAsync();
+            var stored = pairs.Select(pair => (TikvBytes)pair.Key).ToHashSet();
+            return
+            [
+                .. Enumerable.Range(0, 303).Where(id => stored.Contains(new TupleKey(table, id % 3, "record", id))),
+            ];
+        }
+    }
+
+    [Fact]
+    public async Task Health_check_is_degraded_until_a_pending_index_is_built()
+    {
+        var older = new TikvTable<Cart, int>($"{Guid.NewGuid()}", cart => cart.Id);
+        await Transactions.RunAsync(transaction => older.PutAsync(transaction, new Cart(1, IsPaid: true)));
+        var carts = new TikvTable<Cart, int>(older.Name, cart => cart.Id);
+        var byPayment = carts.Index("paid", cart => cart.IsPaid).Pending();
+        var host = await StartAsync(_ => { });
+        var transactions = host.Services.GetRequiredService<ITikvClient>().Transactions;
+        await transactions.RunAsync(transaction => carts.PutAsync(transaction, new Cart(2, IsPaid: false)));
+
+        var pending = await CheckAsync();
+        Assert.Equal(HealthStatus.Degraded, pending.Status);
+        Assert.Matches("paid.*BuildAsync", pending.Description);
+
+        await byPayment.BuildAsync(Transactions);
+        Assert.Equal(HealthStatus.Healthy, (await CheckAsync()).Status);
+        Assert.Equal(2, await byPayment.CountAsync(transactions));
+
+        async Task<HealthReportEntry> CheckAsync() => (await TestApplication.CheckHealthAsync(host)).Entries["tikv"];
     }
 
     private Task<bool> EnqueueAsync(string id) =>

@@ -46,6 +46,7 @@ public sealed class TablePageTests(SharedPlayground cluster) : IDisposable
         var (keyspace, client) = await cluster.CreateKeyspaceAsync();
         var lines = new TikvTable<Line, int>("line", line => line.Id);
         lines.Migration(1).Rename("note", "text");
+        await lines.MigrateAsync(client.Transactions);
         await client.Transactions.RunAsync(async transaction =>
         {
             await lines.PutAsync(transaction, new Line(0, 1, "<b>Zoë</b>"));
