@@ -40,6 +40,17 @@ public sealed class ApiTests(ClusterFixture fixture) : ConduitTest(fixture)
         Assert.Equal("ada@x.org", (await Db.UserByName.GetAsync(Transactions, "ada"))!.ConfirmedEmail);
     }
 
+    [Fact]
+    public async Task Expired_code_is_refused()
+    {
+        var ada = await StartAsync("ada");
+        var confirmation = await Db.Confirmations.ScanAsync(Transactions).SingleAsync();
+        var expired = confirmation with { Expires = DateTime.UtcNow.AddHours(-1) };
+        await Transactions.RunAsync(transaction => Db.Confirmations.PutAsync(transaction, expired));
+        var response = await ada.PostAsync($"/api/confirmations/{expired.Code}", null);
+        Assert.Equal(HttpStatusCode.NotFound, response.StatusCode);
+    }
+
     [Theory]
     [InlineData("pw", HttpStatusCode.OK)]
     [InlineData("guess", HttpStatusCode.Unauthorized)]
