@@ -132,6 +132,65 @@ public sealed class IndexChangeTests : TableTestBase
         });
 
     [Fact]
+    public void Change_is_undone_even_if_the_end_of_another_has_deleted_its_heartbeat() =>
+        Time.Run(async () =>
+        {
+            await PutAsync(_exact.Users, new User(1, "Ada@x"));
+            using var crash = new CancellationTokenSource(TimeSpan.FromSeconds(2), Time);
+            await Assert.ThrowsAnyAsync<OperationCanceledException>(() =>
+                _lower.ByEmail.BuildAsync(Client, null, crash.Token)
+            );
+            await Client.RunAsync(t => t.DeleteAsync(_exact.ByEmail.Schema.Table.Keys.Heartbeat));
+            await RefusalOfAsync(() => PutAsync(_exact.Users, new User(2, "Bob@x")));
+
+            await Task.Delay(TableJob.ChangeTimeout + DefinitionLease.Term, Time);
+            await PutAsync(_exact.Users, new User(2, "Bob@x"));
+        });
+
+    [Fact]
+    public void Build_that_has_stalled_does_not_replace_a_newer_version() =>
+        Time.Run(async () =>
+        {
+            await PutAsync(new TikvTable<User, int>("user", user => user.Id), new User(1, "Ada@x"));
+            var job = new TableJob(Client, "user", progress: null, default);
+            var seen = (await job.ReadDefinitionAsync())!.Definition;
+            await _lower.ByEmail.Version(2).BuildAsync(Client);
+
+            var older = _exact.ByEmail.Schema;
+            await Assert.ThrowsAsync<IndexNotReadyException>(() =>
+                new IndexChange(job, older.Table).ReplaceAsync([older], seen, activate: null)
+            );
+            Assert.Equal(1, (await _lower.ByEmail.GetAsync(Client, "ada@x"))!.Id);
+        });
+
+    [Fact]
+    public void Deletion_follows_a_reference_that_has_the_stored_name_of_a_dropped_one() =>
+        Time.Run(async () =>
+        {
+            var blog = new Blog();
+            await blog.ByAuthor.Pending().BuildAsync(Client);
+            await PutAsync(blog.Authors, new Author(1));
+            await PutAsync(blog.Posts, new Post(1, Author: 1));
+            using var crash = new CancellationTokenSource();
+            await Assert.ThrowsAnyAsync<OperationCanceledException>(() =>
+                blog.Posts.DropIndexAsync(Client, "author", new Reporter(crash.Cancel), crash.Token)
+            );
+
+            // The client sees the last step of the drop in the child, and the new reference in the parent.
+            var client = await ConnectAsync();
+            var build = blog.ByAuthor.BuildAsync(Client);
+            await Task.Delay(DefinitionLease.Term * 0.9, Time);
+            await TableCatalog.Of(client).ReadLatestAsync("post", default);
+            await Task.Delay(DefinitionLease.Term * 0.2, Time);
+            await client.RunAsync(async t =>
+            {
+                await blog.Authors.DeleteAsync(t, 1);
+                await build;
+            });
+            Assert.Equal(0, await blog.Posts.CountAsync(Client));
+        });
+
+    [Fact]
     public void Migration_that_makes_duplicates_is_not_activated() =>
         Time.Run(async () =>
         {

@@ -18,7 +18,14 @@ internal sealed record ChildReferences(List<MappedIndex> Stored, List<(IndexSche
         foreach (var child in links.Select(names => names.Key).Union(parent.Children.Select(own => own.Table.Name)))
         {
             var lease = catalog.FindRecent(child);
-            if (lease is null || !links[child].All(lease.Definition.Indexes.ContainsKey))
+            // The name of an index that was being purged may belong to a new one by now.
+            if (
+                lease is null
+                || links[child]
+                    .Any(name =>
+                        lease.Definition.Indexes.GetValueOrDefault(name) is null or { State: IndexState.Purging }
+                    )
+            )
                 lease = await catalog.ReadLatestAsync(child, cancellation).ConfigureAwait(false);
             if (lease is { Definition.IsDropping: true })
                 continue;

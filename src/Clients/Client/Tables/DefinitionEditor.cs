@@ -153,10 +153,15 @@ internal sealed class DefinitionEditor(ITransaction transaction, CancellationTok
     /// <returns>False if nothing has changed.</returns>
     public async Task<bool> AbandonIfStaleAsync(TableSchema table)
     {
+        var definition = await ReadUsableAsync(table.Name).ConfigureAwait(false);
         var end = await transaction.GetAsync(table.Keys.Heartbeat, cancellation).ConfigureAwait(false);
+        // The end of another change may have deleted it, so the time counts from now.
+        if (end is null)
+            await transaction
+                .PutAsync(table.Keys.Heartbeat, TableJob.HeartbeatAt(transaction.ReadTimestamp), cancellation)
+                .ConfigureAwait(false);
         if (end is null || TupleKey.FromBytes(end).Get<ulong>(0) > transaction.ReadTimestamp)
             return false;
-        var definition = await ReadUsableAsync(table.Name).ConfigureAwait(false);
         foreach (var name in definition.Indexes.Keys.Where(definition.IsReplacement).ToList())
             definition.Indexes[name] = definition.Indexes[name] with { State = IndexState.Draining };
         definition.RequiredMigration = definition.Migration;

@@ -162,11 +162,13 @@ internal sealed class IndexChange(TableJob job, TableSchema table)
             );
             if (own is not null)
                 return own.Schema!;
+            if (map.Definition.FindComplete(index.Name)?.Number > index.Version)
+                throw IndexNotReadyException.Of($"{index}");
             if (
                 map.Definition.Named(index.Name).FirstOrDefault(other => !other.Value.IsComplete) is
                 ({ } name, var other)
             )
-                await new IndexJob(job, name).DropAsync(other.Id).ConfigureAwait(false);
+                await RemoveAsync(name, other).ConfigureAwait(false);
             else if (
                 await job
                     .Catalog.EditAsync(editor => editor.AnnounceAsync(index, map.Definition), job.Cancellation)
@@ -175,5 +177,11 @@ internal sealed class IndexChange(TableJob job, TableSchema table)
             )
                 return index.StoredAs(storedName);
         }
+
+        // Another job may finish its build at any moment, and then its index must stay.
+        Task RemoveAsync(string name, IndexDefinition other) =>
+            other.IsBeingBuilt
+                ? job.EditAsync(editor => editor.AdvanceAsync(table.Name, name, other, IndexState.Draining))
+                : new IndexJob(job, name).DropAsync(other.Id);
     }
 }

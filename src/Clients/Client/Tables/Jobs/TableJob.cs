@@ -41,6 +41,10 @@ internal sealed class TableJob(
     /// <summary>Leaves the pairs after a number of them to the next batch.</summary>
     public static void EndBatch(List<Pair> pairs, int count) => pairs.RemoveRange(count, pairs.Count - count);
 
+    /// <summary>Returns the value of <see cref="TableKeys.Heartbeat"/> for a sign of life.</summary>
+    public static TupleKey HeartbeatAt(ulong timestamp) =>
+        new(timestamp + (ulong)TimestampLayout.Compose((long)ChangeTimeout.TotalMilliseconds, 0));
+
     /// <returns>Null if the table doesn't exist.</returns>
     public Task<DefinitionLease?> ReadDefinitionAsync() => Catalog.ReadLatestAsync(table, cancellation);
 
@@ -183,10 +187,6 @@ internal sealed class TableJob(
         if (_heartbeat is not { } key || now < _nextHeartbeat)
             return Task.CompletedTask;
         _nextHeartbeat = now + DefinitionLease.Duration;
-        var end = now + (ulong)TimestampLayout.Compose((long)ChangeTimeout.TotalMilliseconds, 0);
-        return Catalog.RunAsync(
-            transaction => transaction.PutAsync(key, new TupleKey(end), cancellation),
-            cancellation
-        );
+        return Catalog.RunAsync(transaction => transaction.PutAsync(key, HeartbeatAt(now), cancellation), cancellation);
     }
 }
