@@ -20,12 +20,18 @@ internal class OldBlog(bool isPartitioned = false)
 /// <summary>The second version, which adds indexes, a reference and a table.</summary>
 internal sealed class Blog : OldBlog
 {
-    public Blog(bool isPartitioned = false, OnDelete onDelete = OnDelete.Cascade, bool isCovering = false)
+    /// <param name="isChanged">True for a later version, with other functions for slugs and authors.</param>
+    public Blog(
+        bool isPartitioned = false,
+        OnDelete onDelete = OnDelete.Cascade,
+        bool isCovering = false,
+        bool isChanged = false
+    )
         : base(isPartitioned)
     {
-        BySlug = Posts.UniqueIndex("slug", post => post.Slug, isCovering);
+        BySlug = Posts.UniqueIndex("slug", post => SlugOf(post, isChanged), isCovering);
         ByTag = Posts.MultiIndex("tag", post => post.Tags.Select(tag => ($"{tag}", post.Id)), isCovering);
-        ByAuthor = Posts.Reference("author", Authors, post => post.Author, onDelete);
+        ByAuthor = Posts.Reference("author", Authors, post => AuthorOf(post, isChanged), onDelete);
         ByPost = Replies.Reference("post", Posts, reply => reply.Post, OnDelete.Cascade);
         Replies.Reference("to", Replies, reply => reply.To, onDelete);
     }
@@ -39,4 +45,10 @@ internal sealed class Blog : OldBlog
     public TikvIndex<Post> ByAuthor { get; }
 
     public TikvIndex<Reply> ByPost { get; }
+
+    /// <summary>The changed function gives two slugs the same value.</summary>
+    public static string? SlugOf(Post post, bool isChanged) =>
+        isChanged ? post.Slug?.Replace("s5", "s4").Insert(0, "/") : post.Slug;
+
+    public static int? AuthorOf(Post post, bool isChanged) => isChanged ? (post.Author + 1) % 3 : post.Author;
 }

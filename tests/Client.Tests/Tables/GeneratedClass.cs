@@ -87,8 +87,10 @@ internal sealed record GeneratedMember(string Identity, string Name, MemberKind 
 
     /// <summary>Returns the model's value for a scalar's JSON.</summary>
     public int ToModel(JsonNode json) =>
-        int.Parse($"{json}", provider: null) / (Kind == MemberKind.Number ? Factor : 1)
-        - (Kind == MemberKind.Enum ? Offset : 0);
+        ParseNumber($"{json}") / (Kind == MemberKind.Number ? Factor : 1) - (Kind == MemberKind.Enum ? Offset : 0);
+
+    /// <summary>Accepts any text, so that the functions have results for made-up records too.</summary>
+    public static int ParseNumber(string text) => int.TryParse(text, out var number) ? number : 1;
 
     public Type Compile(ModuleBuilder module)
     {
@@ -115,18 +117,29 @@ internal sealed record GeneratedMember(string Identity, string Name, MemberKind 
     }
 }
 
+/// <summary>The function of a unique index. It has the same value only for the records 0 and 1, or 2 and 3.</summary>
+internal sealed record UniqueFunction(int Version, int Divisor, int Shift)
+{
+    public (int, int) Of(int id, int indexed) => (id / 2, indexed / Divisor + Shift);
+}
+
 /// <summary>One release of an application with a generated class. It takes and returns records as JSON.</summary>
 internal abstract class GeneratedProgram
 {
     public const string Key = "id";
     public const string Indexed = "indexed";
 
-    public static GeneratedProgram Create(GeneratedMember root, List<List<Action<TableMigration>>> migrations)
+    public static GeneratedProgram Create(
+        GeneratedMember root,
+        List<List<Action<TableMigration>>> migrations,
+        UniqueFunction[] functions
+    )
     {
         var assembly = AssemblyBuilder.DefineDynamicAssembly(new("Generated"), AssemblyBuilderAccess.Run);
         var type = root.Compile(assembly.DefineDynamicModule("Generated"));
         var indexed = root.Members.Single(member => member.Identity == Indexed).Name;
-        return (GeneratedProgram)Activator.CreateInstance(typeof(Typed<>).MakeGenericType(type), indexed, migrations)!;
+        return (GeneratedProgram)
+            Activator.CreateInstance(typeof(Typed<>).MakeGenericType(type), indexed, migrations, functions)!;
     }
 
     public abstract Task<JsonNode?> GetAsync(ITransactionalReader reader, int id);
@@ -134,6 +147,13 @@ internal abstract class GeneratedProgram
     public abstract Task PutAsync(ITransaction transaction, JsonNode record);
 
     public abstract Task<List<int>> FindAsync(ITransactionalReader reader, int value);
+
+    public abstract Task DeleteAsync(ITransaction transaction, int id);
+
+    /// <summary>Returns the keys in the version of the unique index that is ready, with its function.</summary>
+    public abstract Task<(UniqueFunction Function, List<int> Keys)> ScanUniqueAsync(ISnapshot snapshot);
+
+    public abstract Task BuildAsync(ITransactionClient client);
 
     public abstract Task MigrateAsync(ITransactionClient client);
 
@@ -144,9 +164,18 @@ internal abstract class GeneratedProgram
     {
         private readonly TikvTable<T, int> _table = new("generated", KeyOf);
         private readonly TikvIndex<T> _index;
+        private readonly List<(UniqueFunction Function, TikvIndex<T> Index)> _unique = [];
 
-        public Typed(string indexed, List<List<Action<TableMigration>>> migrations)
+        public Typed(string indexed, List<List<Action<TableMigration>>> migrations, UniqueFunction[] functions)
         {
+            foreach (var function in functions)
+            {
+                var index = _table.UniqueIndex("unique", record =>
+                    function.Of(KeyOf(record), NumberOf(record, indexed))
+                );
+                _unique.Add((function, index.Version(function.Version)));
+            }
+
             _index = _table.Index(Indexed, record => NumberOf(record, indexed));
             foreach (var (i, steps) in migrations.Index())
             {
@@ -167,6 +196,16 @@ internal abstract class GeneratedProgram
         public override async Task<List<int>> FindAsync(ITransactionalReader reader, int value) =>
             await _index.ScanAsync(reader, new(value)).Select(KeyOf).ToListAsync();
 
+        public override Task DeleteAsync(ITransaction transaction, int id) => _table.DeleteAsync(transaction, id);
+
+        public override async Task<(UniqueFunction Function, List<int> Keys)> ScanUniqueAsync(ISnapshot snapshot)
+        {
+            var (function, index) = await _unique[^1].Index.IsReadyAsync(snapshot) ? _unique[^1] : _unique[0];
+            return (function, await index.ScanAsync(snapshot).Select(KeyOf).ToListAsync());
+        }
+
+        public override Task BuildAsync(ITransactionClient client) => _unique[^1].Index.BuildAsync(client);
+
         public override Task MigrateAsync(ITransactionClient client) => _table.MigrateAsync(client);
 
         public override Task RewriteAsync(ITransactionClient client) => _table.RewriteAsync(client);
@@ -174,6 +213,10 @@ internal abstract class GeneratedProgram
         private static int KeyOf(T record) => NumberOf(record, Key);
 
         private static int NumberOf(T record, string field) =>
-            Convert.ToInt32(typeof(T).GetField(field)!.GetValue(record), provider: null);
+            typeof(T).GetField(field)!.GetValue(record) switch
+            {
+                string text => GeneratedMember.ParseNumber(text),
+                var value => Convert.ToInt32(value, provider: null),
+            };
     }
 }

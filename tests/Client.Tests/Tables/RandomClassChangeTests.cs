@@ -4,9 +4,9 @@ using System.Text.RegularExpressions;
 namespace TiKvActors.Client.Tests.Tables;
 
 /// <summary>
-/// Changes a class at random, release by release, and follows the advice of the errors. Two neighboring releases work
-/// beside each other, also during the migration and after one that fails. Each call must agree with a model, or be
-/// refused.
+/// Changes a class and the function of its unique index at random, release by release, and follows the advice of the
+/// errors. Two neighboring releases work beside each other, also during a change and after one that fails. Each call
+/// must agree with a model, or be refused.
 /// </summary>
 public sealed partial class RandomClassChangeTests
 {
@@ -38,6 +38,11 @@ public sealed partial class RandomClassChangeTests
             "migration fails",
             "older is shut out",
             "newer waits",
+            "function changes in place",
+            "function has two versions",
+            "duplicate is refused",
+            "duplicates stop the migration",
+            "duplicates stop the build",
         ];
         Assert.Superset(isReplay ? [] : expected, outcomes);
     }
@@ -52,7 +57,25 @@ public sealed partial class RandomClassChangeTests
     /// <param name="Steps">Those that the developer declares without being told.</param>
     private sealed record ClassChange(GeneratedMember Class, params Action<TableMigration>[] Steps);
 
-    private sealed record Release(GeneratedMember Class, GeneratedProgram Program, ITransactionClient Client);
+    private sealed record Release(
+        GeneratedMember Class,
+        UniqueFunction[] Functions,
+        GeneratedProgram Program,
+        ITransactionClient Client
+    )
+    {
+        public GeneratedMember Indexed => Class.Members.Single(m => m.Identity == GeneratedProgram.Indexed);
+
+        /// <summary>Returns what a function gives in this release for a record of the model.</summary>
+        public (int, int) ValueOf(JsonObject record, UniqueFunction function) =>
+            function.Of(
+                (int)record[GeneratedProgram.Key]!,
+                GeneratedMember.ParseNumber($"{Indexed.ToJson(record[GeneratedProgram.Indexed])}")
+            );
+
+        public bool HasDuplicates(ICollection<JsonObject> records) =>
+            Functions.Any(function => records.DistinctBy(record => ValueOf(record, function)).Count() < records.Count);
+    }
 
     private sealed class Releases(int seed, HashSet<string> outcomes)
     {
@@ -79,14 +102,20 @@ public sealed partial class RandomClassChangeTests
             _time.Run(async () =>
             {
                 var cluster = new FakeCluster { Time = _time };
-                var indexed = NewMember(depth: 2) with { Identity = GeneratedProgram.Indexed };
+                var indexed = NewMember(depth: 2) with
+                {
+                    Identity = GeneratedProgram.Indexed,
+                    Offset = _random.Next(2),
+                };
                 GeneratedMember first = new("", "", MemberKind.Object)
                 {
                     Members = [Id, indexed, NewMember(0), NewMember(0)],
                 };
+                UniqueFunction[] functions = [new(Version: 1, Divisor: _random.Next(1, 3), Shift: 0)];
                 var older = new Release(
                     first,
-                    GeneratedProgram.Create(first, []),
+                    functions,
+                    GeneratedProgram.Create(first, [], functions),
                     (await cluster.ConnectAsync()).Transactions
                 );
                 await WorkAsync(older, older, calls: 10);
@@ -94,7 +123,8 @@ public sealed partial class RandomClassChangeTests
                 {
                     var client = (await cluster.ConnectAsync()).Transactions;
                     var migrations = _migrations.Count;
-                    var newer = await DevelopAsync(older.Class, Change(older.Class), client);
+                    functions = ChangeFunction(older.Functions[^1]);
+                    var newer = await DevelopAsync(older.Class, Change(older.Class), functions, client);
                     await WorkAsync(older, newer, calls: 15);
                     // A release that is rolled back leaves the table to the older one, with all of its values.
                     await CheckAllAsync(older);
@@ -104,8 +134,15 @@ public sealed partial class RandomClassChangeTests
                         await WorkAsync(older, newer, calls: 5);
                     }
 
-                    _isOlderShutOut = _migrations.Count > migrations;
-                    await Task.WhenAll(newer.Program.MigrateAsync(client), WorkAsync(older, newer, calls: 15));
+                    await ApplyAsync(
+                        "migration",
+                        newer.Program.MigrateAsync,
+                        older,
+                        newer,
+                        _migrations.Count > migrations
+                    );
+                    if (functions[^1] != older.Functions[^1])
+                        await ApplyAsync("build", newer.Program.BuildAsync, older, newer, shutsOut: true);
                     _mayNewerWait = false;
                     await Task.WhenAll(
                         OneIn(3) ? newer.Program.RewriteAsync(client) : Task.CompletedTask,
@@ -137,9 +174,57 @@ public sealed partial class RandomClassChangeTests
                 };
         }
 
+        /// <summary>Returns the versions of the unique index that the next release declares.</summary>
+        private UniqueFunction[] ChangeFunction(UniqueFunction old)
+        {
+            if (!OneIn(3))
+                return [old];
+            var next = old with { Divisor = _random.Next(1, 3), Shift = old.Shift + 1000 };
+            var isInPlace = OneIn(2);
+            outcomes.Add(isInPlace ? "function changes in place" : "function has two versions");
+            _mayNewerWait = isInPlace;
+            return isInPlace ? [next] : [old, next with { Version = old.Version + 1 }];
+        }
+
+        /// <summary>Runs a change beside the work of both releases, and again if duplicates have stopped it.</summary>
+        private async Task ApplyAsync(
+            string name,
+            Func<ITransactionClient, Task> change,
+            Release older,
+            Release newer,
+            bool shutsOut
+        )
+        {
+            var wasOlderShutOut = _isOlderShutOut;
+            while (true)
+            {
+                _isOlderShutOut |= shutsOut;
+                var running = Record.ExceptionAsync(() => change(newer.Client));
+                await WorkAsync(older, newer, calls: 15);
+                while (!running.IsCompleted)
+                    await WorkAsync(older, newer, calls: 1);
+                if (await running is not { } error)
+                    return;
+                Assert.True(error is IndexBuildException, $"{error}");
+                outcomes.Add($"duplicates stop the {name}");
+                _isOlderShutOut = wasOlderShutOut;
+                var survivor = wasOlderShutOut ? newer : older;
+                await CheckAllAsync(survivor);
+                await WorkAsync(older, newer, calls: 5);
+                foreach (var violation in ((IndexBuildException)error).Report.Violations)
+                {
+                    var id = violation.Key.Get<int>(0);
+                    await survivor.Client.RunAsync(transaction => survivor.Program.DeleteAsync(transaction, id));
+                    _model.Remove(id);
+                }
+            }
+        }
+
         private ClassChange Change(GeneratedMember root)
         {
-            var member = Pick(root.Descendants.Where(m => m.Identity != GeneratedProgram.Key));
+            var member = OneIn(3)
+                ? root.Members.Single(m => m.Identity == GeneratedProgram.Indexed)
+                : Pick(root.Descendants.Where(m => m.Identity != GeneratedProgram.Key));
             var isIndexed = member.Identity == GeneratedProgram.Indexed;
             var renamed = member with { Name = $"m{++_counter}" };
             var nextKind = (MemberKind)((int)(member.Kind + 1) % 3);
@@ -151,8 +236,8 @@ public sealed partial class RandomClassChangeTests
                     root.Replace(member, member with { Offset = member.Offset + 1 })
                 ),
                 3 or 4 when member.IsScalar => new(root.Replace(member, member with { Kind = nextKind })),
-                5 when member.IsScalar && !isIndexed => new(root.Replace(member, renamed with { Kind = nextKind })),
-                6 when member.IsScalar && !isIndexed => Replace(
+                5 when member.IsScalar => new(root.Replace(member, renamed with { Kind = nextKind })),
+                6 when member.IsScalar => Replace(
                     root,
                     member,
                     renamed with
@@ -177,7 +262,7 @@ public sealed partial class RandomClassChangeTests
         private ClassChange Remove(GeneratedMember root, GeneratedMember member)
         {
             // The older release can't read a new record without a required member.
-            _mayNewerWait = member.IsRequired;
+            _mayNewerWait |= member.IsRequired;
             var after = root.Replace(member, null);
             return member.IsRequired || OneIn(3) ? new(after, m => m.Remove(root.PathOf(member)!)) : new(after);
         }
@@ -204,17 +289,22 @@ public sealed partial class RandomClassChangeTests
         }
 
         /// <summary>Adds the advised steps to a new migration, until the class can read the table.</summary>
-        private async Task<Release> DevelopAsync(GeneratedMember before, ClassChange change, ITransactionClient client)
+        private async Task<Release> DevelopAsync(
+            GeneratedMember before,
+            ClassChange change,
+            UniqueFunction[] functions,
+            ITransactionClient client
+        )
         {
             List<Action<TableMigration>> steps = [.. change.Steps];
             if (steps.Count > 0)
                 _migrations.Add(steps);
             while (true)
             {
-                var program = GeneratedProgram.Create(change.Class, _migrations);
+                var program = GeneratedProgram.Create(change.Class, _migrations, functions);
                 var error = await Record.ExceptionAsync(() => program.GetAsync(client, 0));
                 if (error is null)
-                    return new(change.Class, program, client);
+                    return new(change.Class, functions, program, client);
                 Assert.True(error is TableDefinitionException && steps.Count < 10, $"{error}");
                 if (steps.Count == 0)
                     _migrations.Add(steps);
@@ -242,9 +332,9 @@ public sealed partial class RandomClassChangeTests
                     return migration => migration.Add(path, _ => now.ToJson(null));
                 case "Convert":
                     Func<JsonNode?, JsonNode?>? back = OneIn(3) ? null : json => Convert(json, now, old!);
-                    var changesIndex = now.Identity == GeneratedProgram.Indexed && now.Offset > 0;
-                    back = changesIndex && old!.Kind != now.Kind ? null : back;
-                    _mayNewerWait |= back is null || old!.Kind == now.Kind;
+                    var changesIndex =
+                        now.Identity == GeneratedProgram.Indexed && $"{old!.ToJson(1)}" != $"{now.ToJson(1)}";
+                    _mayNewerWait |= back is null || changesIndex || old!.Kind == now.Kind;
                     return migration => migration.Convert(path, json => Convert(json, old!, now), back);
                 default:
                     return migration => migration.Rename(path, now.Name);
@@ -255,14 +345,15 @@ public sealed partial class RandomClassChangeTests
         private async Task FailToMigrateAsync(Release release)
         {
             outcomes.Add("migration fails");
-            var member = release.Class.Members.Single(m => m.Identity == GeneratedProgram.Indexed);
+            var member = release.Indexed;
             var calls = 0;
             Func<JsonNode?, JsonNode?> function = OneIn(2)
                 ? _ => throw new FormatException()
                 : _ => member.ToJson(calls++ % GeneratedMember.EnumValues);
             var broken = GeneratedProgram.Create(
                 release.Class,
-                [.. _migrations, [m => m.Convert(member.Name, function)]]
+                [.. _migrations, [m => m.Convert(member.Name, function)]],
+                release.Functions
             );
             await Assert.ThrowsAnyAsync<TikvException>(() => broken.MigrateAsync(release.Client));
         }
@@ -277,11 +368,9 @@ public sealed partial class RandomClassChangeTests
                 try
                 {
                     await CheckAsync(release, id);
-                    await (
-                        OneIn(4)
-                            ? CheckIndexAsync(release)
-                            : EditAsync(release, id, computes: release == older || OneIn(2))
-                    );
+                    if (!OneIn(4))
+                        await EditAsync(release, id, computes: release == older || OneIn(2));
+                    await CheckIndexAsync(release);
                 }
                 catch (TableDefinitionException e) when (e.Message.Contains("cannot change"))
                 {
@@ -301,15 +390,23 @@ public sealed partial class RandomClassChangeTests
         private async Task EditAsync(Release release, int id, bool computes)
         {
             var record = _model.GetValueOrDefault(id)?.DeepClone().AsObject() ?? new() { [GeneratedProgram.Key] = id };
-            record[GeneratedProgram.Indexed] ??= 0;
+            record[GeneratedProgram.Indexed] ??= _random.Next(GeneratedMember.EnumValues);
             for (var edits = _random.Next(4); edits >= 0; edits--)
                 Edit(release.Class, record);
             if (computes)
                 _compute?.Invoke(record);
-            await release.Client.RunAsync(transaction =>
-                release.Program.PutAsync(transaction, release.Class.ToJson(record)!)
-            );
-            _model[id] = record;
+            try
+            {
+                await release.Client.RunAsync(transaction =>
+                    release.Program.PutAsync(transaction, release.Class.ToJson(record)!)
+                );
+                _model[id] = record;
+            }
+            catch (DuplicateValueException)
+            {
+                outcomes.Add("duplicate is refused");
+                Assert.True(release.HasDuplicates(new Dictionary<int, JsonObject>(_model) { [id] = record }.Values));
+            }
         }
 
         private void Edit(GeneratedMember owner, JsonObject model)
@@ -356,12 +453,17 @@ public sealed partial class RandomClassChangeTests
         private async Task CheckIndexAsync(Release release)
         {
             var value = _random.Next(GeneratedMember.EnumValues);
-            var member = release.Class.Members.Single(m => m.Identity == GeneratedProgram.Indexed);
+            var member = release.Indexed;
             var found = await release.Program.FindAsync(
                 release.Client,
                 int.Parse($"{member.ToJson(value)}", provider: null)
             );
             Assert.Equal(_model.Keys.Where(id => (int)_model[id][member.Identity]! == value).Order(), found);
+
+            using var snapshot = await release.Client.SnapshotAsync();
+            var (function, keys) = await release.Program.ScanUniqueAsync(snapshot);
+            Assert.Equal(_model.Keys.OrderBy(id => release.ValueOf(_model[id], function)), keys);
+            Assert.Distinct(_model.Values.Select(record => release.ValueOf(record, function)));
         }
     }
 }

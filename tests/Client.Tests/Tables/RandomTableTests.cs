@@ -1,15 +1,16 @@
+using TiKvActors.Client.Tables;
 using TiKvActors.Client.Tests.Programs;
 
 namespace TiKvActors.Client.Tests.Tables;
 
 /// <summary>
-/// Old and new programs write at random, under faults, while indexes are built and dropped. Each query must equal a
-/// filtered scan of its snapshot. tests/Simulation/mutations.txt lists the bugs that this is known to catch.
+/// Old and new programs write at random, under faults, while indexes are built, replaced and dropped. Each query must
+/// equal a filtered scan of its snapshot. tests/Simulation/mutations.txt lists the bugs that this catches.
 /// </summary>
 public sealed class RandomTableTests
 {
     /// <summary>All seeds of the full tier in one test can take so long that the runner reports a hang.</summary>
-    private const int SeedsPerTest = 20;
+    private const int SeedsPerTest = 12;
 
     public static TheoryData<int> FirstSeeds =>
         [.. Enumerable.Range(0, Tier.Count(1, 10)).Select(test => 1 + test * SeedsPerTest)];
@@ -34,6 +35,8 @@ public sealed class RandomTableTests
             "found by tag",
             "found by author",
             "dropped",
+            "found by changed slug",
+            "found by changed author",
             nameof(DuplicateValueException),
             nameof(ReferenceViolationException),
             nameof(TableDefinitionException),
@@ -42,6 +45,9 @@ public sealed class RandomTableTests
         ];
         Assert.Superset(isReplay ? [] : expected, outcomes);
     }
+
+    /// <summary>One program's declarations of the indexes whose functions change.</summary>
+    private sealed record Functions(TikvUniqueIndex<Post, string?> BySlug, TikvIndex<Post> ByAuthor, bool IsChanged);
 
     private sealed class TableRun
     {
@@ -52,6 +58,11 @@ public sealed class RandomTableTests
         private readonly RandomNetwork _network;
         private readonly bool _isPartitioned;
         private readonly Blog _blog;
+        private readonly List<Blog> _programs;
+        private readonly List<Functions> _functions;
+
+        /// <summary>True if two programs have different functions with the same version.</summary>
+        private readonly bool _changesInPlace;
 
         public TableRun(int seed, HashSet<string> outcomes)
         {
@@ -63,14 +74,49 @@ public sealed class RandomTableTests
             _cluster = new FakeCluster { Time = _time, TwoPhasesOnly = OneIn(4) };
             _network = new RandomNetwork(_cluster, _random);
             _isPartitioned = OneIn(2);
-            _blog = new Blog(_isPartitioned, OneIn(3) ? OnDelete.Refuse : OnDelete.Cascade, isCovering: OneIn(2));
-            if (!OneIn(4))
-                Array.ForEach(Indexes, index => index.Pending());
+            var onDelete = OneIn(3) ? OnDelete.Refuse : OnDelete.Cascade;
+            var isCovering = OneIn(2);
+            _blog = new Blog(_isPartitioned, onDelete, isCovering);
+            _programs = [_blog];
+            _functions = [new(_blog.BySlug, _blog.ByAuthor, IsChanged: false)];
+            _changesInPlace = seed % 4 == 0;
+            if (seed % 2 == 0)
+            {
+                var changed = new Blog(_isPartitioned, onDelete, isCovering, isChanged: true);
+                var version = _changesInPlace ? 1 : 2;
+                _programs.Add(changed);
+                _functions.Add(
+                    new(changed.BySlug.Version(version), changed.ByAuthor.Version(version), IsChanged: true)
+                );
+                changed.ByTag.Pending();
+            }
+
+            if (seed % 4 == 2)
+            {
+                var both = new Blog(_isPartitioned, onDelete, isCovering);
+                var bySlug = both.Posts.UniqueIndex("slug", post => Blog.SlugOf(post, true), isCovering);
+                var byAuthor = both.Posts.Reference(
+                    "author",
+                    both.Authors,
+                    post => Blog.AuthorOf(post, true),
+                    onDelete
+                );
+                _programs.AddRange(both, both);
+                _functions.Add(new(bySlug.Version(2), byAuthor.Version(2), IsChanged: true));
+                _functions.Add(new(both.BySlug, both.ByAuthor, IsChanged: false));
+            }
+
+            if (OneIn(4))
+                return;
+            _blog.ByTag.Pending();
+            foreach (var (bySlug, byAuthor, _) in _functions)
+            {
+                bySlug.Pending();
+                byAuthor.Pending();
+            }
         }
 
-        private bool IsOver => _time.GetElapsedTime(0) > TimeSpan.FromSeconds(50);
-
-        private TikvIndex<Post>[] Indexes => [_blog.BySlug, _blog.ByTag, _blog.ByAuthor];
+        private bool IsOver => _time.GetElapsedTime(0) > TimeSpan.FromSeconds(_programs.Count > 1 ? 80 : 50);
 
         public void Run() =>
             _time.Run(async () =>
@@ -84,9 +130,9 @@ public sealed class RandomTableTests
                 await Task.WhenAll([
                     RepeatAsync(500, own => WriteAsync(own, old)),
                     RepeatAsync(500, own => WriteAsync(own, old)),
-                    .. Enumerable.Range(0, 4).Select(_ => RepeatAsync(300, own => WriteAsync(own, _blog))),
-                    .. Indexes.Select(index => RepeatAsync(5000, own => ChangeAsync(own, index))),
-                    RepeatAsync(5000, own => ChangeAsync(own, Indexes[_random.Next(3)])),
+                    .. Enumerable.Range(0, 4).Select(_ => RepeatAsync(300, own => WriteAsync(own, Pick(_programs)))),
+                    .. Enumerable.Range(0, 3).Select(kind => RepeatAsync(5000, own => ChangeAsync(own, kind))),
+                    RepeatAsync(5000, own => ChangeAsync(own, _random.Next(3))),
                     RepeatAsync(500, CheckSnapshotAsync),
                     RepeatAsync(400, LookUpAsync),
                     RepeatAsync(2000, _ => Task.FromResult(_network.HasFaults = OneIn(5))),
@@ -94,7 +140,23 @@ public sealed class RandomTableTests
                 _network.HasFaults = false;
                 await Task.Delay(TimeSpan.FromSeconds(30), _time);
                 await CheckSnapshotAsync(client);
+                await CheckThatWritersEndChangesAsync(client);
             });
+
+        private T Pick<T>(List<T> items) => items.Count == 1 ? items[0] : items[_random.Next(items.Count)];
+
+        /// <summary>All jobs have ended, so nothing but writers can undo what those have left unfinished.</summary>
+        private async Task CheckThatWritersEndChangesAsync(ITransactionClient client)
+        {
+            for (var round = 0; round < 2; round++)
+            {
+                await Task.Delay(TableJob.ChangeTimeout + DefinitionLease.Term, _time);
+                foreach (var program in _programs)
+                    await TryAsync(() => client.RunAsync(t => program.Posts.PutAsync(t, new Post(0))));
+            }
+
+            Assert.False((await TableDefinition.ReadAsync(client, "post", default))!.IsChanging);
+        }
 
         private bool OneIn(int times) => _random.Next(times) == 0;
 
@@ -158,10 +220,10 @@ public sealed class RandomTableTests
                     await TryAsync(() => CallAsync(transaction, program));
                 transaction.RollBackTo(savepoint);
                 // An optimistic transaction may contain duplicates until it commits.
-                if (options.Pessimistic && program == _blog && OneIn(3))
+                if (options.Pessimistic && program is Blog && OneIn(3))
                     await CheckAsync(transaction);
                 if (!options.Pessimistic)
-                    await _network.PauseAsync(OneIn(program == _blog ? 40 : 8) ? 15_000 : 200);
+                    await _network.PauseAsync(OneIn(program is Blog ? 40 : 8) ? 15_000 : 200);
             }
         }
 
@@ -169,7 +231,8 @@ public sealed class RandomTableTests
         {
             var post = AnyPost();
             var key = post.Key;
-            return _random.Next(program == _blog ? 14 : 11) switch
+            var replies = (program as Blog)?.Replies;
+            return _random.Next(program is Blog ? 14 : 11) switch
             {
                 < 4 => program.Posts.PutAsync(transaction, post),
                 4 => program.Posts.BatchPutAsync(transaction, [post, AnyPost(), AnyPost()]),
@@ -177,13 +240,15 @@ public sealed class RandomTableTests
                 6 => program.Posts.BatchDeleteAsync(transaction, OneIn(3) ? [key, AnyPost().Key] : [key]),
                 < 10 => program.Authors.PutAsync(transaction, new Author(_random.Next(3))),
                 10 => program.Authors.DeleteAsync(transaction, _random.Next(3)),
-                11 => _blog.Replies.DeleteAsync(transaction, _random.Next(4)),
-                _ => _blog.Replies.PutAsync(transaction, new Reply(_random.Next(4), key, IdOrNull(4))),
+                11 => replies!.DeleteAsync(transaction, _random.Next(4)),
+                _ => replies!.PutAsync(transaction, new Reply(_random.Next(4), key, IdOrNull(4))),
             };
         }
 
-        private async Task ChangeAsync(ITransactionClient client, TikvIndex<Post> index)
+        private async Task ChangeAsync(ITransactionClient client, int kind)
         {
+            var functions = Pick(_functions);
+            var index = new[] { functions.BySlug, _blog.ByTag, functions.ByAuthor }[kind];
             var crash = new CancellationTokenSource();
             _network.Later(40_000, crash.Cancel);
             var isBuilt = false;
@@ -191,7 +256,8 @@ public sealed class RandomTableTests
             {
                 await index.BuildAsync(client, progress: null, crash.Token);
                 isBuilt = true;
-                var report = await index.VerifyAsync(client, repair: OneIn(2));
+                // The other program may have replaced the function again.
+                var report = _changesInPlace ? new() : await index.VerifyAsync(client, repair: OneIn(2));
                 Assert.Equal((0, 0, 0), (report.MissingEntries, report.StaleEntries, report.ViolationCount));
                 if (!OneIn(6))
                     return;
@@ -202,7 +268,7 @@ public sealed class RandomTableTests
                 foreach (var violation in e.Report.Violations)
                 {
                     var key = (violation.Key.Get<int>(0), violation.Key.Get<int>(1));
-                    await client.RunAsync(transaction => _blog.Posts.DeleteAsync(transaction, key));
+                    await client.RunAsync(transaction => Pick(_programs).Posts.DeleteAsync(transaction, key));
                 }
 
                 throw;
@@ -220,9 +286,11 @@ public sealed class RandomTableTests
         private async Task LookUpAsync(ITransactionClient client)
         {
             var wanted = AnyPost() with { Slug = $"s{_random.Next(6)}" };
-            var index = _isPartitioned ? _blog.BySlug.In(wanted.Tenant) : _blog.BySlug;
+            var (bySlug, _, isChanged) = Pick(_functions);
+            var index = _isPartitioned ? bySlug.In(wanted.Tenant) : bySlug;
+            var slug = Blog.SlugOf(wanted, isChanged);
             using var before = await client.SnapshotAsync();
-            var found = await index.GetAsync(client, wanted.Slug);
+            var found = await index.GetAsync(client, slug);
             using var after = await client.SnapshotAsync();
             var first = await OwnersAsync(before);
             var last = await OwnersAsync(after);
@@ -245,7 +313,7 @@ public sealed class RandomTableTests
             ValueTask<List<Post>> OwnersAsync(ISnapshot snapshot) =>
                 _blog
                     .Posts.ScanAsync(snapshot)
-                    .Where(post => post.Tenant == wanted.Tenant && post.Slug == wanted.Slug)
+                    .Where(post => post.Tenant == wanted.Tenant && Blog.SlugOf(post, isChanged) == slug)
                     .ToListAsync();
         }
 
@@ -264,11 +332,12 @@ public sealed class RandomTableTests
             Assert.Empty(replies.Select(reply => reply.To).OfType<int>().Except(replies.Select(reply => reply.Id)));
 
             var tenant = AnyPost().Tenant;
+            var (bySlug, byAuthor, isChanged) = Pick(_functions);
             var local = posts.FindAll(post => post.Tenant == tenant);
             await TryAsync(async () =>
             {
-                await CompareAsync(InPartition(_blog.BySlug), TupleRange.All, local.OrderBy(post => post.Slug));
-                Assert.Distinct(local.Select(post => post.Slug).OfType<string>());
+                await CompareAsync(InPartition(bySlug), TupleRange.All, local.OrderBy(SlugOf));
+                Assert.Distinct(local.Select(SlugOf).OfType<string>());
             });
             await TryAsync(() =>
                 CompareAsync(
@@ -280,10 +349,14 @@ public sealed class RandomTableTests
             await TryAsync(async () =>
             {
                 var author = _random.Next(3);
-                await CompareAsync(_blog.ByAuthor, new(author), posts.Where(post => post.Author == author));
+                await CompareAsync(byAuthor, new(author), posts.Where(post => AuthorOf(post) == author));
                 var authors = await _blog.Authors.ScanAsync(reader).Select(one => one.Id).ToListAsync();
-                Assert.Empty(posts.Select(post => post.Author).OfType<int>().Except(authors));
+                Assert.Empty(posts.Select(AuthorOf).OfType<int>().Except(authors));
             });
+
+            string? SlugOf(Post post) => Blog.SlugOf(post, isChanged);
+
+            int? AuthorOf(Post post) => Blog.AuthorOf(post, isChanged);
 
             TikvIndex<Post> InPartition(TikvIndex<Post> index) => _isPartitioned ? index.In(tenant) : index;
 
@@ -293,7 +366,7 @@ public sealed class RandomTableTests
                 Assert.Equal(expected, found);
                 Assert.Equal(found.Count, await index.CountAsync(reader, leading));
                 if (found.Count > 1)
-                    _outcomes.Add($"found by {index.Name}");
+                    _outcomes.Add($"found by {(isChanged ? "changed " : "")}{index.Name}");
             }
         }
     }
