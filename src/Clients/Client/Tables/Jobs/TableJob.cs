@@ -187,6 +187,18 @@ internal sealed class TableJob(
         if (_heartbeat is not { } key || now < _nextHeartbeat)
             return Task.CompletedTask;
         _nextHeartbeat = now + DefinitionLease.Duration;
-        return Catalog.RunAsync(transaction => transaction.PutAsync(key, HeartbeatAt(now), cancellation), cancellation);
+        return Catalog.RunAsync(BeatAsync, cancellation);
+
+        async Task BeatAsync(ITransaction transaction)
+        {
+            // The key must not outlive a drop, or the table would seem to have lost its definition.
+            if (
+                await TableDefinition.ReadAsync(transaction, table, cancellation).ConfigureAwait(false)
+                is not { Defect: null }
+            )
+                return;
+            TableTransaction.Of(transaction).Transaction.RequireUnchanged(KeyRange.Key(TableKeys.DefinitionOf(table)));
+            await transaction.PutAsync(key, HeartbeatAt(now), cancellation).ConfigureAwait(false);
+        }
     }
 }
