@@ -4,7 +4,6 @@ using Akka.Hosting;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using TiKvActors.Client;
-using TiKvActors.Client.Cluster;
 using TiKvActors.Hosting.Applications;
 
 namespace TiKvActors.Hosting;

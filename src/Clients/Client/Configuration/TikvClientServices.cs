@@ -3,7 +3,6 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
-using TiKvActors.Client.Cluster;
 using TiKvActors.Client.Configuration;
 using TiKvActors.Client.Transport;
 

@@ -1,7 +1,7 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using TiKvActors.Client.Tables;
 
-namespace TiKvActors.Client.Cluster;
+namespace TiKvActors.Client;
 
 /// <summary>
 /// Checks that the client can connect and that PD issues timestamps. It doesn't check that every region has a leader.
