@@ -17,7 +17,9 @@ internal sealed record DefinitionLease(TableDefinition Definition, ulong FirstRe
     /// <summary>Writers renew the lease from here on, so that their commits rarely have to.</summary>
     public ulong RenewalTime => End - Duration / 3;
 
-    /// <summary>The client's clocks at a moment before the definition was last seen to be current; null if unknown.</summary>
+    /// <summary>
+    /// The client's clocks at a moment before the definition was last seen to be current; null if unknown.
+    /// </summary>
     public (long Monotonic, DateTimeOffset Wall)? RequestedAt { get; init; }
 
     /// <summary>

@@ -207,9 +207,10 @@ internal sealed class IndexSchema(
                 is [null]
             )
                 throw new UnreadableValueException(
-                    $"{this} has an entry that doesn't match record {Section.OwnerOf(entry)}. If its function has changed, "
-                        + $"declare it with Version({Version + 1}) and call its BuildAsync, or the table's MigrateAsync "
-                        + "if a migration is not active yet. If keys were written directly, call its VerifyAsync with repair",
+                    $"{this} has an entry that doesn't match record {Section.OwnerOf(entry)}. If its function has "
+                        + $"changed, declare it with Version({Version + 1}) and call its BuildAsync, or the table's "
+                        + "MigrateAsync if a migration is not active yet. If keys were written directly, call its "
+                        + "VerifyAsync with repair",
                     entry.Key
                 );
         }

@@ -75,7 +75,7 @@ internal sealed class TableCatalog(TxnContext context)
         var tables = table.FindRelated();
         if (context.IsTikv && tables.Exists(related => related.Children.Count > 0))
             throw new InvalidRequestException("references need a cluster of TiKvActors: TiKV cannot validate reads");
-        await EditAsync(editor => editor.CreateAsync(tables, activates ? table : null), cancellation)
+        await EditAsync(editor => editor.Tables.CreateAsync(tables, activates ? table : null), cancellation)
             .ConfigureAwait(false);
     }
 
@@ -109,7 +109,9 @@ internal sealed class TableCatalog(TxnContext context)
         return read.Definition;
     }
 
-    /// <summary>Returns what tells the expired records of a snapshot; null if the table's records don't expire.</summary>
+    /// <summary>
+    /// Returns what tells the expired records of a snapshot; null if the table's records don't expire.
+    /// </summary>
     public async ValueTask<Expiry?> FindExpiryAsync(
         TableSchema table,
         ISnapshot snapshot,
@@ -131,7 +133,9 @@ internal sealed class TableCatalog(TxnContext context)
         return new Expiry(index, DateTime.UnixEpoch.AddMilliseconds(clock.Timeline.TimeOf(snapshot.Timestamp)));
     }
 
-    /// <summary>Returns the indexes of a snapshot. It trusts a cached definition only if an index is ready by it.</summary>
+    /// <summary>
+    /// Returns the indexes of a snapshot. It trusts a cached definition only if an index is ready by it.
+    /// </summary>
     /// <returns>Null if the table doesn't exist in the snapshot.</returns>
     /// <exception cref="TableDefinitionException">The program cannot query the table's indexes.</exception>
     public async ValueTask<(DefinitionLease Lease, IndexMap Map)?> MapForQueryAsync(

@@ -112,7 +112,9 @@ public class TikvIndex<T>
     /// Compares the index with all records while the table is in use. They can differ if someone has written the
     /// table's keys directly. An outdated copy counts as a missing entry.
     /// </summary>
-    /// <param name="repair">Adds missing entries and deletes stale ones. For a changed function, it builds the index anew.</param>
+    /// <param name="repair">
+    /// Adds missing entries and deletes stale ones. For a changed function, it builds the index anew.
+    /// </param>
     /// <param name="progress">Gets a report after each transaction.</param>
     /// <exception cref="IndexNotReadyException">The index is not built.</exception>
     /// <exception cref="IndexBuildException">A repair has left violations. Correct them, and repair again.</exception>

@@ -272,7 +272,9 @@ public sealed class TikvTable<T, TKey>
     /// <summary>Adds a record whose key must be absent.</summary>
     /// <exception cref="DuplicateValueException">Either this call or the commit throws this.</exception>
     /// <exception cref="ReferenceViolationException">A parent is absent.</exception>
-    /// <exception cref="TableDefinitionException">The program declares an index differently than it is stored, or relies on one that is not built.</exception>
+    /// <exception cref="TableDefinitionException">
+    /// The program declares an index differently than it is stored, or relies on one that is not built.
+    /// </exception>
     /// <exception cref="InvalidRequestException">The key has a null, or a key or the record is too long.</exception>
     public Task InsertAsync(ITransaction transaction, T record, CancellationToken cancellationToken = default) =>
         BatchInsertAsync(transaction, [record], cancellationToken);

@@ -52,14 +52,17 @@ internal sealed record WriteRules(DefinitionLease Lease, Compatibility Records, 
             await catalog.WaitForOlderLeasesAsync(map.Lease, cancellation).ConfigureAwait(false);
             foreach (var (name, seen, _) in blocking)
                 await catalog
-                    .EditAsync(editor => editor.AdvanceAsync(table, name, seen, seen.NextStateOfDrop), cancellation)
+                    .EditAsync(
+                        editor => editor.Indexes.AdvanceAsync(table, name, seen, seen.NextStateOfDrop),
+                        cancellation
+                    )
                     .ConfigureAwait(false);
             return true;
         }
 
         return map.Definition.IsChanging
             && await catalog
-                .EditAsync(editor => editor.AbandonIfStaleAsync(map.Table), cancellation)
+                .EditAsync(editor => editor.Indexes.AbandonIfStaleAsync(map.Table), cancellation)
                 .ConfigureAwait(false);
     }
 }

@@ -10,7 +10,9 @@ internal sealed record MappedIndex(string Name, IndexDefinition Definition, Tabl
     /// <summary>Why the program cannot maintain the index; null if it can.</summary>
     public string? Error { get; init; }
 
-    /// <summary>True if the program declares a successor: the index with another function, or a newer version.</summary>
+    /// <summary>
+    /// True if the program declares a successor: the index with another function, or a newer version.
+    /// </summary>
     public bool Differs { get; init; }
 }
 

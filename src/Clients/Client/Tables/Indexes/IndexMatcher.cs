@@ -38,7 +38,7 @@ internal sealed class IndexMatcher(TableCatalog catalog, TableSchema table)
     /// <summary>Stores the samples that a map misses, and deletes those that nobody needs.</summary>
     public async Task UpdateSamplesAsync(IndexMap map, CancellationToken cancellation)
     {
-        await catalog.EditAsync(editor => editor.UpdateSamplesAsync(map), cancellation).ConfigureAwait(false);
+        await catalog.EditAsync(editor => editor.Indexes.UpdateSamplesAsync(map), cancellation).ConfigureAwait(false);
         if (_last == map)
             _last = map with { OutdatedSamples = [] };
     }

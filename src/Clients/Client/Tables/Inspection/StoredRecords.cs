@@ -35,8 +35,8 @@ internal sealed class StoredRecords(ISnapshot snapshot, string table, TableDefin
     public bool HasOlderForm(byte[] value) => RecordCodec.Unmark(value).Form < definition.Migration;
 
     /// <summary>
-    /// Returns the section's pairs in key order, among the other keys that were read, so that callers can limit their work.
-    /// <see cref="Section"/> tells them apart.
+    /// Returns the section's pairs in key order, among the other keys that were read, so that callers can limit their
+    /// work. <see cref="Section"/> tells them apart.
     /// </summary>
     /// <param name="from">The first key. Empty: the table's.</param>
     public async IAsyncEnumerable<Pair> ScanAsync(

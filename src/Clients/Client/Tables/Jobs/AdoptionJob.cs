@@ -6,14 +6,16 @@ namespace TiKvActors.Client.Tables;
 internal static class AdoptionJob
 {
     /// <summary>Adopts a table with those related to it. Their indexes then have to be built.</summary>
-    /// <exception cref="TableDefinitionException">The program lacks a member or an index. Nothing has changed.</exception>
+    /// <exception cref="TableDefinitionException">
+    /// The program lacks a member or an index. Nothing has changed.
+    /// </exception>
     public static async Task RunAsync(TableJob job, TableSchema root)
     {
         var tables = root.FindRelated();
         foreach (var table in tables)
             await CheckAsync(new TableJob(job.Catalog.Client, table.Name, progress: null, job.Cancellation), table)
                 .ConfigureAwait(false);
-        await job.EditAsync(editor => editor.AdoptAsync(tables)).ConfigureAwait(false);
+        await job.EditAsync(editor => editor.Tables.AdoptAsync(tables)).ConfigureAwait(false);
     }
 
     private static async Task CheckAsync(TableJob job, TableSchema table)

@@ -20,7 +20,7 @@ internal sealed class IndexChange(TableJob job, TableSchema table)
         {
             if (await job.Catalog.ReadLatestAsync(parent.Name, job.Cancellation).ConfigureAwait(false) is null)
                 await job.Catalog.CreateAsync(parent, job.Cancellation).ConfigureAwait(false);
-            await job.EditAsync(editor => editor.RelinkAsync(table.Name, parent.Name)).ConfigureAwait(false);
+            await job.EditAsync(editor => editor.Indexes.RelinkAsync(table.Name, parent.Name)).ConfigureAwait(false);
         }
 
         while (true)
@@ -58,9 +58,13 @@ internal sealed class IndexChange(TableJob job, TableSchema table)
         return job.Report;
     }
 
-    /// <summary>Builds indexes, and then makes them all ready at once. The caller finishes the drops of the old ones.</summary>
+    /// <summary>
+    /// Builds indexes, and then makes them all ready at once. The caller finishes the drops of the old ones.
+    /// </summary>
     /// <param name="seen">The definition whose indexes are to be replaced.</param>
-    /// <param name="activate">Activates a migration in the same transaction, or returns false to prevent the switch.</param>
+    /// <param name="activate">
+    /// Activates a migration in the same transaction, or returns false to prevent the switch.
+    /// </param>
     /// <returns>False if another job has interfered.</returns>
     public async Task<bool> ReplaceAsync(
         List<IndexSchema> indexes,
@@ -88,11 +92,13 @@ internal sealed class IndexChange(TableJob job, TableSchema table)
 
         job.EndChange();
         return await job
-            .Catalog.EditAsync(editor => editor.SwitchAsync(table, built, activate), job.Cancellation)
+            .Catalog.EditAsync(editor => editor.Indexes.SwitchAsync(table, built, activate), job.Cancellation)
             .ConfigureAwait(false);
     }
 
-    /// <summary>Returns whether a call would fail again, until the application changes its records or its code.</summary>
+    /// <summary>
+    /// Returns whether a call would fail again, until the application changes its records or its code.
+    /// </summary>
     public static bool IsCausedByRecords(Exception error) =>
         error
             is IndexBuildException
@@ -101,11 +107,13 @@ internal sealed class IndexChange(TableJob job, TableSchema table)
                 or TxnTooLargeException
                 or (InvalidOperationException and not ObjectDisposedException);
 
-    /// <summary>Takes back a failed change. An index that replaces none stays, so that its offenders can be corrected.</summary>
+    /// <summary>
+    /// Takes back a failed change. An index that replaces none stays, so that its offenders can be corrected.
+    /// </summary>
     public async Task AbandonAsync(List<IndexSchema> building, bool isMigration)
     {
         job.EndChange();
-        await job.EditAsync(editor => editor.AbandonAsync(table, building, isMigration)).ConfigureAwait(false);
+        await job.EditAsync(editor => editor.Indexes.AbandonAsync(table, building, isMigration)).ConfigureAwait(false);
         foreach (var index in building)
             await FinishDropsAsync(index.Name).ConfigureAwait(false);
     }
@@ -119,7 +127,9 @@ internal sealed class IndexChange(TableJob job, TableSchema table)
     }
 
     /// <summary>Drops all indexes of a name. The job's table needs no declaration.</summary>
-    /// <param name="parent">The table that must forget the reference, even if the job's table is gone; null if none.</param>
+    /// <param name="parent">
+    /// The table that must forget the reference, even if the job's table is gone; null if none.
+    /// </param>
     /// <returns>False if there was none.</returns>
     public static async Task<bool> DropAsync(TableJob job, string name, string? parent)
     {
@@ -127,14 +137,15 @@ internal sealed class IndexChange(TableJob job, TableSchema table)
         var indexes = lease?.Definition.Named(name).OrderBy(index => index.Value.IsComplete).ToList() ?? [];
         foreach (var (storedName, index) in indexes)
         {
-            await job.EditAsync(editor => editor.EnsureSamplesAsync(job.Table, storedName)).ConfigureAwait(false);
+            await job.EditAsync(editor => editor.Indexes.EnsureSamplesAsync(job.Table, storedName))
+                .ConfigureAwait(false);
             await new IndexJob(job, storedName).DropAsync(index.Id).ConfigureAwait(false);
         }
 
         if (parent is null)
             return indexes.Count > 0;
         var wasLinked = await job
-            .Catalog.EditAsync(editor => editor.ForgetAsync(parent, job.Table, name), job.Cancellation)
+            .Catalog.EditAsync(editor => editor.Indexes.ForgetAsync(parent, job.Table, name), job.Cancellation)
             .ConfigureAwait(false);
         await job.Catalog.ReadLatestAsync(parent, job.Cancellation).ConfigureAwait(false);
         return wasLinked || indexes.Count > 0;
@@ -171,7 +182,7 @@ internal sealed class IndexChange(TableJob job, TableSchema table)
                 await RemoveAsync(name, other).ConfigureAwait(false);
             else if (
                 await job
-                    .Catalog.EditAsync(editor => editor.AnnounceAsync(index, map.Definition), job.Cancellation)
+                    .Catalog.EditAsync(editor => editor.Indexes.AnnounceAsync(index, map.Definition), job.Cancellation)
                     .ConfigureAwait(false) is
                 { } storedName
             )
@@ -181,7 +192,7 @@ internal sealed class IndexChange(TableJob job, TableSchema table)
         // Another job may finish its build at any moment, and then its index must stay.
         Task RemoveAsync(string name, IndexDefinition other) =>
             other.IsBeingBuilt
-                ? job.EditAsync(editor => editor.AdvanceAsync(table.Name, name, other, IndexState.Draining))
+                ? job.EditAsync(editor => editor.Indexes.AdvanceAsync(table.Name, name, other, IndexState.Draining))
                 : new IndexJob(job, name).DropAsync(other.Id);
     }
 }

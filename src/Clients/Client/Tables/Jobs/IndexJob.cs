@@ -67,7 +67,7 @@ internal sealed class IndexJob(TableJob job, string name)
         definition => definition.Indexes.GetValueOrDefault(name) == seen;
 
     private Task AdvanceAsync(IndexDefinition seen, IndexState? next) =>
-        job.EditAsync(editor => editor.AdvanceAsync(job.Table, name, seen, next));
+        job.EditAsync(editor => editor.Indexes.AdvanceAsync(job.Table, name, seen, next));
 
     /// <inheritdoc cref="TableJob.ForEachBatchAsync" path="/returns"/>
     private async Task<bool> AddEntriesAsync(IndexSchema index, IndexDefinition seen)

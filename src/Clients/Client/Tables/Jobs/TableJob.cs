@@ -22,7 +22,9 @@ internal sealed class TableJob(
     public const int MaxBatchKeys = 512;
     public const int MaxBatchBytes = 1 << 20;
 
-    /// <summary>How long a change may show no sign of life, before a program that it keeps from writing undoes it.</summary>
+    /// <summary>
+    /// How long a change may show no sign of life, before a program that it keeps from writing undoes it.
+    /// </summary>
     public static readonly TimeSpan ChangeTimeout = TimeSpan.FromSeconds(30);
 
     /// <summary>The key of the heartbeat while the job is changing the table; otherwise null.</summary>
