@@ -86,7 +86,7 @@ public sealed class ExpiryTests : TableTestBase
         });
 
     [Fact]
-    public void Shortened_expiry_hides_older_records_at_once_and_deletes_them_after_its_build() =>
+    public void Program_with_another_expiry_is_refused_until_that_is_built() =>
         Time.Run(async () =>
         {
             var before = new TikvTable<Session, int>("session", session => session.Id);
@@ -95,10 +95,13 @@ public sealed class ExpiryTests : TableTestBase
             var after = new TikvTable<Session, int>("session", session => session.Id);
             var byExpiry = after.Expiry(session => session.Expires?.AddDays(30));
             var sweeper = new ExpirySweeper(Client, after.Schema, NullLogger.Instance);
-            Assert.Null(await after.GetAsync(Client, 1));
+            await RefusalOfAsync(() => after.GetAsync(Client, 1));
+            await RefusalOfAsync(() => new TikvTable<Session, int>("session", s => s.Id).GetAsync(Client, 1));
             Assert.Contains("BuildAsync", await RefusalOfAsync(() => sweeper.SweepAsync(default)));
 
             await byExpiry.BuildAsync(Client);
+            Assert.Null(await after.GetAsync(Client, 1));
+            await RefusalOfAsync(() => before.GetAsync(Client, 1));
             await sweeper.SweepAsync(default);
             Assert.Equal(1, await CountKeysAsync());
         });

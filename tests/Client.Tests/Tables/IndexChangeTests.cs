@@ -325,6 +325,54 @@ public sealed class IndexChangeTests : TableTestBase
             Assert.Equal(new(2, "bob"), await byMail.GetAsync(Client, "bob"));
         });
 
+    [Fact]
+    public void Failed_build_of_a_new_index_gives_way_to_the_older_release() =>
+        Time.Run(async () =>
+        {
+            var plain = new TikvTable<User, int>("user", user => user.Id);
+            await PutAsync(plain, new(1, "ada"), new(2, "ada"));
+            await Assert.ThrowsAsync<IndexBuildException>(() => _exact.ByEmail.BuildAsync(Client));
+            await PutAsync(plain, new User(2, "bob"));
+            await RefusalOfAsync(() => PutAsync(_exact.Users, new User(3, "ada")));
+            await _exact.ByEmail.BuildAsync(Client);
+            Assert.Equal(0, (await _exact.ByEmail.VerifyAsync(Client)).Differences);
+        });
+
+    [Fact]
+    public void Record_that_stops_a_migration_can_be_deleted_by_its_program() =>
+        Time.Run(async () =>
+        {
+            await PutAsync(_exact.Users, new(1, "ada@x"), new(2, "bob"));
+            var checking = new Release(user => user.Email);
+            checking
+                .Users.Migration(1)
+                .Convert<string, string>("email", email => email[..email.IndexOf('@')] + email[email.IndexOf('@')..]);
+            await Assert.ThrowsAsync<UnreadableValueException>(() => checking.Users.MigrateAsync(Client));
+            await Client.RunAsync(t => checking.Users.DeleteAsync(t, 2));
+            Assert.Equal(3, await CountKeysAsync());
+            await checking.Users.MigrateAsync(Client);
+        });
+
+    /// <summary>The second function reads local times as a machine does that is one hour further east.</summary>
+    [Theory]
+    [InlineData(DateTimeKind.Local)]
+    [InlineData(DateTimeKind.Utc)]
+    public void Another_time_zone_is_refused_only_if_the_table_has_local_times(DateTimeKind kind) =>
+        Time.Run(async () =>
+        {
+            var here = new TikvTable<Visit, int>("visit", visit => visit.Id);
+            here.Index("day", visit => DateOnly.FromDateTime(visit.At));
+            await PutAsync(here, new Visit(1, new DateTime(2020, 1, 1, 12, 0, 0, kind), DateTimeOffset.UnixEpoch));
+            var east = new TikvTable<Visit, int>("visit", visit => visit.Id).Index("day", visit =>
+                DateOnly.FromDateTime(visit.At.AddHours(visit.At.Kind == DateTimeKind.Local ? 1 : 0))
+            );
+            var client = await ConnectAsync();
+            if (kind == DateTimeKind.Local)
+                Assert.Contains("time zone", await RefusalOfAsync(() => east.CountAsync(client)));
+            else
+                Assert.Equal(1, await east.CountAsync(client));
+        });
+
     private static string Lower(User user) => user.Email.ToLowerInvariant();
 
     private static string Special(User user) => user.Email == "root" ? "admin" : user.Email;
@@ -339,6 +387,8 @@ public sealed class IndexChangeTests : TableTestBase
     private Task<List<string>> ProblemsAsync() => TableHealth.FindProblemsAsync(Client, default);
 
     private sealed record User(int Id, string Email, int Visits = 0);
+
+    private sealed record Visit(int Id, DateTime At, DateTimeOffset Logged);
 
     private sealed record Renamed(int Id, string Mail);
 

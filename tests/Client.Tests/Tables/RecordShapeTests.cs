@@ -120,7 +120,7 @@ public sealed class RecordShapeTests : TableTestBase
             await PutAsync(Table<int>(), new Box<int>(1, 1));
             await Client.RunAsync(t => t.PutAsync(new TupleKey("table:box", "record", 1), "{"));
             var error = await Assert.ThrowsAsync<UnreadableValueException>(() => Table<int>().GetAsync(Client, 1));
-            Assert.Contains("delete this exception's Key", error.Message);
+            Assert.Contains("DeleteAsync", error.Message);
         });
 
     [Fact]

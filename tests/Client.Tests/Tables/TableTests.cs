@@ -181,14 +181,13 @@ public sealed class TableTests : TableTestBase
             await Assert.ThrowsAsync<IndexNotReadyException>(() => _blog.BySlug.CountAsync(Client));
             var failure = await Assert.ThrowsAsync<IndexBuildException>(() => _blog.BySlug.BuildAsync(Client));
             Assert.Contains("records (0, 0) and (0, 599) both have the value (\"s0\")", failure.Message);
-            var fence = await Assert.ThrowsAsync<TableDefinitionException>(() => PutAsync(_old, new Post(1)));
-            Assert.Contains("doesn't declare the index slug", fence.Message);
 
             await Client.RunAsync(t =>
                 _blog.Posts.DeleteAsync(t, (0, failure.Report.Violations.Single().Key.Get<int>(1)))
             );
             await _blog.BySlug.BuildAsync(Client);
             Assert.Equal(599, await _blog.BySlug.CountAsync(Client));
+            Assert.Contains("doesn't declare the index slug", await RefusalOfAsync(() => PutAsync(_old, new Post(1))));
 
             Assert.True(await _old.Posts.DropIndexAsync(Client, "slug"));
             Assert.False(await _old.Posts.DropIndexAsync(Client, "slug"));

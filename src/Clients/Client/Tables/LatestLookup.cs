@@ -26,6 +26,8 @@ internal static class LatestLookup
             is not var (lease, index)
         )
             return (false, null);
+        if (lease.Definition.HasExpiry)
+            return (false, null);
         TikvBytes key = index.Section.KeyOf(value);
         if (await client.GetAsync(key, cancellation).ConfigureAwait(false) is not { } stored)
             return (lease.HoldsNow(client.Context.Time), null);

@@ -85,7 +85,7 @@ internal sealed class TableCatalog(TxnContext context)
     /// </summary>
     /// <returns>Null if the table doesn't exist.</returns>
     /// <exception cref="TableDefinitionException">It cannot.</exception>
-    public async ValueTask<TableDefinition?> CheckReaderAsync(
+    public async ValueTask<DefinitionLease?> CheckReaderAsync(
         TableSchema table,
         ISnapshot? snapshot,
         CancellationToken cancellation
@@ -97,7 +97,7 @@ internal sealed class TableCatalog(TxnContext context)
         {
             if (context.EstimatedTimestamp >= lease.RenewalTime)
                 RenewInBackground(table.Name);
-            return lease.Definition;
+            return lease;
         }
 
         var reading = snapshot is null
@@ -106,20 +106,31 @@ internal sealed class TableCatalog(TxnContext context)
         if (await reading.ConfigureAwait(false) is not { } read)
             return null;
         Compare(table, read).CheckReader();
-        return read.Definition;
+        return read;
     }
 
     /// <summary>
     /// Returns what tells the expired records of a snapshot; null if the table's records don't expire.
     /// </summary>
+    /// <exception cref="TableDefinitionException">The program lacks the stored expiry, or has another.</exception>
     public async ValueTask<Expiry?> FindExpiryAsync(
         TableSchema table,
         ISnapshot snapshot,
         CancellationToken cancellation
     )
     {
-        var definition = await CheckReaderAsync(table, snapshot, cancellation).ConfigureAwait(false);
-        if (table.FindExpiry(definition) is not { } index)
+        var lease = await CheckReaderAsync(table, snapshot, cancellation).ConfigureAwait(false);
+        if (
+            lease is not null
+            && (context.EstimatedTimestamp >= lease.End || await CheckAsync(lease).ConfigureAwait(false) is not null)
+        )
+        {
+            lease = await ReadLatestAsync(table.Name, cancellation).ConfigureAwait(false);
+            if (lease is not null && await CheckAsync(lease).ConfigureAwait(false) is { } error)
+                throw new TableDefinitionException(error);
+        }
+
+        if (table.FindExpiry(lease?.Definition) is not { } index)
             return null;
         // Timestamps stay ahead once a clock was ahead, so they alone would let records expire early.
         var clock = _clock;
@@ -131,6 +142,12 @@ internal sealed class TableCatalog(TxnContext context)
         }
 
         return new Expiry(index, DateTime.UnixEpoch.AddMilliseconds(clock.Timeline.TimeOf(snapshot.Timestamp)));
+
+        async ValueTask<string?> CheckAsync(DefinitionLease own) =>
+            Compare(table, own).ReadError
+            ?? (await MatcherOf(table).MapAsync(own, cancellation).ConfigureAwait(false))
+                .Stored.Find(index => index.Definition is { IsExpiry: true, IsComplete: true })
+                ?.Error;
     }
 
     /// <summary>

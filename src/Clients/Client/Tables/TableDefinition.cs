@@ -71,11 +71,16 @@ internal sealed record IndexDefinition(
         keys.EntriesOf(storedName, spansPartitions: IsExpiry || Parent is not null);
 
     /// <returns>How a declaration differs from the stored index; null if nothing shows a difference.</returns>
-    public string? FindDifference(IndexSchema index, IndexSamples? samples, ITikvSerializer serializer)
+    public string? FindDifference(
+        IndexSchema index,
+        IndexSamples? samples,
+        ITikvSerializer serializer,
+        bool hasLocalTimes
+    )
     {
         if (!Matches(index))
             return $"it has the values {Type}, and another type, uniqueness, covering or parent";
-        return samples?.Id == Id ? samples.FindDifference(index, serializer) : null;
+        return samples?.Id == Id ? samples.FindDifference(index, serializer, hasLocalTimes) : null;
     }
 
     public bool Matches(IndexSchema index) =>
@@ -92,6 +97,8 @@ internal sealed record IndexDefinition(
 /// </summary>
 internal sealed class TableDefinition
 {
+    private bool? _hasExpiry;
+
     /// <summary>
     /// The layout of the table's keys and values. It is 2 while an index has a version or another stored name, and
     /// otherwise 1, so that older clients can use the table.
@@ -154,6 +161,9 @@ internal sealed class TableDefinition
 
     /// <summary>True from the first step of a migration or of an index's replacement until the switch.</summary>
     internal bool IsChanging => RequiredMigration > Migration || Indexes.Keys.Any(IsReplacement);
+
+    internal bool HasExpiry =>
+        _hasExpiry ??= Indexes.Values.Any(index => index is { IsExpiry: true, IsComplete: true });
 
     internal bool IsWritable => !Indexes.Values.Any(index => index.State == IndexState.New);
 

@@ -59,6 +59,7 @@ public sealed class IndexNotReadyException(string message) : TikvException(messa
 public sealed class IndexBuildException(string index, TableReport report)
     : TikvException(
         $"{index} cannot be built: correct or delete these records, and repeat this call. "
+            + "If the index or its values have changed, only the older release can correct them. "
             + $"Violations: {report.ViolationCount}"
             + string.Concat(report.Violations.Take(10).Select(violation => $"\n  {violation.Message}"))
     )

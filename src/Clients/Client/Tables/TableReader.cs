@@ -124,28 +124,27 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IBo
             _transaction = TableTransaction.Of(transaction);
             _head = await _transaction.EnterAsync(cancellation).ConfigureAwait(false);
         }
-        else if (Snapshot is null && (index is not null || table.HasExpiry))
+
+        var lease = await catalog.CheckReaderAsync(table, Snapshot, cancellation).ConfigureAwait(false);
+        var hasExpiry = table.HasExpiry || lease is { Definition.HasExpiry: true };
+        if (_transaction is null && Snapshot is null && (index is not null || hasExpiry))
         {
             _ownSnapshot = await catalog.Client.SnapshotAsync(cancellation).ConfigureAwait(false);
             _source = ReaderHandle.Open(_ownSnapshot);
         }
 
-        if (index is null)
-        {
-            await catalog.CheckReaderAsync(table, Snapshot, cancellation).ConfigureAwait(false);
-        }
-        else if (_transaction is not null)
+        if (index is not null && _transaction is not null)
         {
             _transaction.Replacing += KeepOriginal;
             Index = await _transaction.CheckReadyAsync(index, cancellation).ConfigureAwait(false);
         }
-        else
+        else if (index is not null)
         {
             var found = await catalog.MapForQueryAsync(index, Snapshot!, cancellation).ConfigureAwait(false);
             Index = found?.Map.RequireReady(index) ?? index;
         }
 
-        if (table.HasExpiry)
+        if (hasExpiry)
         {
             var snapshot = await FixSnapshotAsync(cancellation).ConfigureAwait(false);
             Expiry = await catalog.FindExpiryAsync(table, snapshot, cancellation).ConfigureAwait(false);

@@ -104,25 +104,41 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
     /// <summary>Deletes records with their entries, but not their children.</summary>
     /// <param name="rows">The records, if the caller has read them.</param>
     /// <returns>The table's definition.</returns>
-    public async Task<TableDefinition> RemoveAsync(TableSchema table, List<TupleKey> keys, IReadOnlyList<Row?>? rows)
+    public async Task<TableDefinition> RemoveAsync(TableSchema table, List<TupleKey> keys, List<Row>? rows)
     {
         var rules = await tables.OpenAsync(table, isDeletion: true, cancellation).ConfigureAwait(false);
         var indexes = rules.Indexes;
-        if (indexes.Stored.Count > 0 && rows is null)
-            await LockAsync(keys.Select(table.StoredKeyOf)).ConfigureAwait(false);
-        for (var done = 0; done < keys.Count && indexes.Stored.Count > 0; )
+        var unreadable = new HashSet<TupleKey>();
+        foreach (var row in rows ?? [])
+            ChangeEntries(indexes, row, after: null);
+        var storedKeys = keys.ConvertAll(table.StoredKeyOf);
+        if (rows is null && indexes.Stored.Count > 0)
         {
-            var batch = rows
-                ?? await table.LoadFirstAsync(_transaction, keys[done..], cancellation).ConfigureAwait(false);
-            foreach (var row in batch)
-                ChangeEntries(indexes, row, after: null);
-            done += batch.Count;
+            await LockAsync(storedKeys).ConfigureAwait(false);
+            await ReadEachAsync(_transaction, storedKeys, RemoveEntries).ConfigureAwait(false);
         }
 
-        keys.ForEach(key => Add(new KeyWrite(Op.Del, table.StoredKeyOf(key))));
-        foreach (var index in indexes.Stored.Where(index => index.Schema is null))
-            await RemoveEntriesOfAsync([.. keys], index.Section).ConfigureAwait(false);
+        storedKeys.ForEach(key => Add(new KeyWrite(Op.Del, key)));
+        foreach (var index in indexes.Stored.Where(index => index.Schema is null || unreadable.Count > 0))
+            await RemoveEntriesOfAsync(index.Schema is null ? [.. keys] : unreadable, index.Section)
+                .ConfigureAwait(false);
         return rules.Lease.Definition;
+
+        void RemoveEntries(int i, byte[]? value)
+        {
+            try
+            {
+                ChangeEntries(
+                    indexes,
+                    value is null ? null : table.Read(keys[i], value, _transaction.Serializer),
+                    after: null
+                );
+            }
+            catch (UnreadableValueException)
+            {
+                unreadable.Add(keys[i]);
+            }
+        }
     }
 
     public async Task ApplyAsync()
@@ -209,15 +225,24 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
                     expired.Add(keys[i]);
             })
             .ConfigureAwait(false);
-        if (expired.Count > 0)
+        if (expired.Count == 0)
+            return;
+        try
+        {
             await new Cascade(this, isCleared: null, cancellation)
                 .DeleteAsync(table, expired, rows: null)
                 .ConfigureAwait(false);
+        }
+        catch (ReferenceViolationException e)
+        {
+            var message = $"an expired record has the key or a unique value that this write needs, but {e.Message}";
+            throw new ReferenceViolationException(message, e.Table, e.Reference, e.Parent);
+        }
     }
 
     /// <summary>
-    /// Searches a whole index whose function the program lacks, so that it can delete the duplicates that stop the
-    /// build of its own. The commit conflicts if one of the records has changed since the transaction has read it.
+    /// Searches a whole index, because the program lacks its function or can't read the records. So it can delete
+    /// those that stop its change. The commit conflicts if one has changed since the transaction has read it.
     /// </summary>
     private async Task RemoveEntriesOfAsync(HashSet<TupleKey> owners, TableSection index)
     {

@@ -41,7 +41,7 @@ internal sealed record WriteRules(DefinitionLease Lease, Compatibility Records, 
             throw new TableDefinitionException(error);
     }
 
-    /// <summary>Undoes a change whose job has ended, or takes the next step of a drop.</summary>
+    /// <summary>Undoes a change whose job has failed or died, or takes the next step of a drop.</summary>
     /// <returns>False if neither would help.</returns>
     private static async Task<bool> TryUnblockAsync(TableCatalog catalog, IndexMap map, CancellationToken cancellation)
     {
@@ -60,6 +60,12 @@ internal sealed record WriteRules(DefinitionLease Lease, Compatibility Records, 
             return true;
         }
 
+        if (
+            await catalog
+                .EditAsync(editor => editor.Indexes.AbandonFailedAsync(map.Table, blocking), cancellation)
+                .ConfigureAwait(false)
+        )
+            return true;
         return map.Definition.IsChanging
             && await catalog
                 .EditAsync(editor => editor.Indexes.AbandonIfStaleAsync(map.Table), cancellation)

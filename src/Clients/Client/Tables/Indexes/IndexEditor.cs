@@ -92,6 +92,41 @@ internal sealed class IndexEditor(DefinitionEditor editor, ITransaction transact
         await EndChangeAsync(table, definition).ConfigureAwait(false);
     }
 
+    /// <summary>Takes back the failed builds of indexes that replace none.</summary>
+    /// <returns>False if none of them has failed.</returns>
+    public async Task<bool> AbandonFailedAsync(TableSchema table, List<MappedIndex> indexes)
+    {
+        var hasChanged = false;
+        foreach (var (name, seen, _) in indexes.Where(index => index.Definition.IsBeingBuilt))
+        {
+            var key = table.Keys.SamplesOf(name);
+            if (
+                await IndexSamples.ReadAsync(transaction, key, cancellation).ConfigureAwait(false)
+                is not { HasFailed: true }
+            )
+                continue;
+            await AdvanceAsync(table.Name, name, seen, IndexState.Draining).ConfigureAwait(false);
+            // With its samples, it would count as dropped on purpose.
+            await DeleteAsync(key).ConfigureAwait(false);
+            hasChanged = true;
+        }
+
+        return hasChanged;
+    }
+
+    /// <summary>Forgets that a build has failed, because it runs again.</summary>
+    public async Task ResumeAsync(IndexSchema index)
+    {
+        var key = index.Table.Keys.SamplesOf(index.StoredName);
+        if (
+            await IndexSamples.ReadAsync(transaction, key, cancellation).ConfigureAwait(false) is
+            { HasFailed: true } samples
+        )
+            await transaction
+                .PutAsync(key, (samples with { HasFailed = false }).ToJson(), cancellation)
+                .ConfigureAwait(false);
+    }
+
     /// <summary>Takes back all changes of a table if their jobs have shown no sign of life.</summary>
     /// <returns>False if nothing has changed.</returns>
     public async Task<bool> AbandonIfStaleAsync(TableSchema table)

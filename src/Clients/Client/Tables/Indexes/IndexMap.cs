@@ -83,5 +83,8 @@ internal sealed record IndexMap(
     public IEnumerable<string> FindProblems() =>
         Table
             .NewestIndexes.Where(index => FindReady(index) is null)
-            .Select(index => FindComplete(index.Name)?.Error ?? $"{index} is not built: call its BuildAsync");
+            .Select(index =>
+                FindComplete(index.Name)?.Error
+                ?? $"{index} is not built: call its BuildAsync, or remove its declaration"
+            );
 }

@@ -1,3 +1,5 @@
+using System.Text.Json;
+
 namespace TiKvActors.Client.Tables;
 
 /// <summary>
@@ -57,13 +59,15 @@ internal sealed class IndexMatcher(TableCatalog catalog, TableSchema table)
             isChecked && table.Indexes.Count > 0
                 ? await ReadSomeAsync(snapshot, cancellation).ConfigureAwait(false)
                 : [];
+        var hasLocalTimes =
+            table.ShapeFor(snapshot.Serializer) is { } shape && rows.Exists(row => HasLocalTime(row, shape));
         var stored = new List<MappedIndex>();
         foreach (var (name, index) in definition.Indexes.Where(index => index.Value.State != IndexState.Purging))
         {
             var schema = table.FindIndex(TableDefinition.NameOf(name), index.Number)?.StoredAs(name);
             var difference = schema is null
                 ? null
-                : index.FindDifference(schema, samples.GetValueOrDefault(name), snapshot.Serializer);
+                : index.FindDifference(schema, samples.GetValueOrDefault(name), snapshot.Serializer, hasLocalTimes);
             if (schema is not null && index.IsComplete)
                 difference ??= await CompareAsync(schema, rows, snapshot, cancellation).ConfigureAwait(false);
             stored.Add(Judge(name, definition, schema, difference));
@@ -89,7 +93,7 @@ internal sealed class IndexMatcher(TableCatalog catalog, TableSchema table)
                 || !samples.Any(dropped =>
                     TableDefinition.NameOf(dropped.Key) == index.Name
                     && dropped.Value.Version == index.Version
-                    && dropped.Value.FindDifference(index, catalog.Client.Serializer) is null
+                    && dropped.Value.FindDifference(index, catalog.Client.Serializer, hasLocalTimes) is null
                 );
         }
 
@@ -131,6 +135,29 @@ internal sealed class IndexMatcher(TableCatalog catalog, TableSchema table)
             .FirstOrDefault(error => error is not null);
     }
 
+    /// <summary>Returns whether a record has a time with an offset in a member that is no DateTimeOffset.</summary>
+    private static bool HasLocalTime(Row row, RecordShape shape)
+    {
+        var offsets = shape
+            .Members.Where(member => member.Value == nameof(DateTimeOffset))
+            .Select(member => member.Key);
+        var names = offsets.Select(path => RecordShape.JsonNameOf(path.TrimEnd('*', '.'))).ToHashSet();
+        var json = new Utf8JsonReader(row.Value, new() { MaxDepth = int.MaxValue });
+        var name = "";
+        while (json.Read())
+        {
+            name = json.TokenType == JsonTokenType.PropertyName ? json.GetString()! : name;
+            var isLocal =
+                json.TokenType == JsonTokenType.String
+                && json.TryGetDateTime(out var time)
+                && time.Kind == DateTimeKind.Local;
+            if (isLocal && !names.Contains(name))
+                return true;
+        }
+
+        return false;
+    }
+
     private MappedIndex Judge(string storedName, TableDefinition definition, IndexSchema? schema, string? difference)
     {
         var index = definition.Indexes[storedName];
@@ -155,7 +182,7 @@ internal sealed class IndexMatcher(TableCatalog catalog, TableSchema table)
             return seen with
             {
                 Error = TableDefinition.UndeclaredError(
-                    $"write table {table.Name}",
+                    $"{(index.IsExpiry ? "use" : "write")} table {table.Name}",
                     index.Parent is null ? "index" : "reference",
                     name
                 ),
@@ -168,7 +195,9 @@ internal sealed class IndexMatcher(TableCatalog catalog, TableSchema table)
         if (difference is null)
             return seen with
             {
-                Error = $"this program is too old for {subject}: deploy one that declares its Version({index.Number})",
+                Error =
+                    $"this program is too old for {subject}: deploy one that declares its Version({index.Number}). "
+                    + "To go back instead, call the table's DropIndexAsync, and then the index's BuildAsync",
             };
         var advice =
             table.Codec.Newest > definition.Migration

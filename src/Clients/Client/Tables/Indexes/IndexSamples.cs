@@ -6,7 +6,8 @@ namespace TiKvActors.Client.Tables;
 
 /// <param name="Record">A made-up record, as it would be stored.</param>
 /// <param name="Values">A tuple of its indexed values.</param>
-internal sealed record IndexSample(string Record, byte[] Values);
+/// <param name="IsLocal">True if its times are local ones, which each time zone reads differently.</param>
+internal sealed record IndexSample(string Record, byte[] Values, bool IsLocal = false);
 
 /// <summary>
 /// What the function of a stored index gives for some made-up records. Other programs read these like any record, and
@@ -22,10 +23,10 @@ internal sealed record IndexSamples(ulong Id, int Version, int Form, List<IndexS
     public static IndexSamples Make(IndexSchema index, ulong id, RecordShape? stored, ITikvSerializer serializer)
     {
         var records = new List<IndexSample>();
-        foreach (var record in MadeUpRecords.Make(index.Table, stored, serializer))
+        foreach (var (record, isLocal) in MadeUpRecords.Make(index.Table, stored, serializer))
         {
             if (TryRun(index, record, serializer) is { } values && TryRun(index, record, serializer) == values)
-                records.Add(new(Encoding.UTF8.GetString(record), ((TikvBytes)values).ToArray()));
+                records.Add(new(Encoding.UTF8.GetString(record), ((TikvBytes)values).ToArray(), isLocal));
         }
 
         return new(id, index.Version, index.Table.Codec.Newest, records);
@@ -58,14 +59,17 @@ internal sealed record IndexSamples(ulong Id, int Version, int Form, List<IndexS
 
     public byte[] ToJson() => JsonSerializer.SerializeToUtf8Bytes(this, SamplesJson.Default.IndexSamples);
 
+    /// <param name="hasLocalTimes">False if the table stores none, so that the time zone may differ.</param>
     /// <returns>Null if the function gives the same values.</returns>
-    public string? FindDifference(IndexSchema index, ITikvSerializer serializer)
+    public string? FindDifference(IndexSchema index, ITikvSerializer serializer, bool hasLocalTimes)
     {
-        foreach (var sample in Records)
+        foreach (var sample in Records.Where(sample => hasLocalTimes || !sample.IsLocal))
         {
             var stored = TupleKey.FromBytes(sample.Values);
             if (TryRun(index, Encoding.UTF8.GetBytes(sample.Record), serializer) is { } own && own != stored)
-                return $"a made-up record has the values {stored} there, and {own} here";
+                return sample.IsLocal
+                    ? "its values depend on the time zone, and this program has another one: index UTC times instead"
+                    : $"a made-up record has the values {stored} there, and {own} here";
         }
 
         return null;

@@ -8,8 +8,12 @@ namespace TiKvActors.Client.Tables;
 /// <summary>Makes up records of a class, on which two functions of an index are likely to differ.</summary>
 internal sealed class MadeUpRecords(int variant)
 {
-    private const int Variants = 8;
+    private const int Variants = 10;
     private const int WithNulls = 5;
+    private const int WithEmptyTexts = 7;
+
+    /// <summary>This variant and the next one have local times, just after and just before midnight.</summary>
+    private const int FirstLocal = 8;
 
     /// <summary>This variant lacks the members that older records lack.</summary>
     private const int Oldest = 6;
@@ -30,7 +34,11 @@ internal sealed class MadeUpRecords(int variant)
     private int _count;
 
     /// <summary>Returns the stored values of those that the class accepts; none without a JSON serializer.</summary>
-    public static IEnumerable<byte[]> Make(TableSchema table, RecordShape? stored, ITikvSerializer serializer)
+    public static IEnumerable<(byte[] Record, bool IsLocal)> Make(
+        TableSchema table,
+        RecordShape? stored,
+        ITikvSerializer serializer
+    )
     {
         if (serializer is not JsonTikvSerializer json)
             yield break;
@@ -40,7 +48,7 @@ internal sealed class MadeUpRecords(int variant)
                 continue;
             foreach (var path in variant == Oldest ? stored?.AddedAt.Keys.AsEnumerable() ?? [] : [])
                 new MigrationStep(StepKind.Remove, path).Apply(record, serializer);
-            yield return RecordCodec.Mark(table.Codec.Newest, RecordCodec.ToUtf8(record));
+            yield return (RecordCodec.Mark(table.Codec.Newest, RecordCodec.ToUtf8(record)), variant >= FirstLocal);
         }
     }
 
@@ -114,16 +122,17 @@ internal sealed class MadeUpRecords(int variant)
                 Enum.ToObject(type, values.GetValue((variant + _count) % values.Length)!),
                 contract
             );
-        // In UTC, because the results for a local time would depend on the machine.
         var time = new DateTime(2001, 1, 1, 0, 0, 0, DateTimeKind.Utc)
             .AddDays(53 * seed)
             .AddMinutes(191 * variant + 7.123);
+        if (variant >= FirstLocal)
+            time = DateTime.SpecifyKind(time.Date, DateTimeKind.Local).AddSeconds(variant == FirstLocal ? 30 : -30);
         return ElementType.KindOf(type) switch
         {
-            "string" => variant == Variants - 1 ? "" : string.Format(null, _texts[variant % _texts.Length], seed),
+            "string" => variant == WithEmptyTexts ? "" : string.Format(null, _texts[variant % _texts.Length], seed),
             "bool" => ((variant >> (_count % 3)) & 1) == 1,
             "long" when type == typeof(int) || type == typeof(long) => (seed + 1)
-                * (variant == 3 ? -1 : 1 << (3 * variant)),
+                * (variant == 3 ? -1 : 1 << (3 * (variant % 8))),
             "long" => seed,
             "float" or "double" or "decimal" => seed * (variant == 3 ? -1 : 1 << variant) + 0.625,
             "Guid" => new Guid(seed, (short)variant, 0x4abc, 0x8d, 1, 2, 3, 4, 5, 6, 7),

@@ -43,7 +43,7 @@ internal sealed record TableSummary(StoredTable Table, long? Records, bool HasMo
         $"{StoredTable.Escape(TableDefinition.NameOf(storedName))} "
         + $"({(index.IsUnique ? "unique, " : "")}{(index.IsCovering ? "covering, " : "")}"
         + $"{(index.Parent is null ? "" : $"refers to {StoredTable.Escape(index.Parent)}, ")}"
-        + $"{StateOf(index)})";
+        + $"{(index.Version is { } version ? $"version {version}, " : "")}{StateOf(index)})";
 
     /// <summary>Describes the tables of a client's keyspace. The time doesn't grow with their sizes.</summary>
     public static async Task<List<TableSummary>> ListAsync(TikvClient client, CancellationToken cancellation)

@@ -90,11 +90,9 @@ internal sealed class DeletionJob(TableJob job)
     {
         _ancestors.Add((table, parent));
         var hasDeleted = false;
-        var definition = await job
-            .Catalog.CheckReaderAsync(table, snapshot: null, job.Cancellation)
-            .ConfigureAwait(false);
+        var lease = await job.Catalog.CheckReaderAsync(table, snapshot: null, job.Cancellation).ConfigureAwait(false);
         var references = await ChildReferences
-            .FindAsync(job.Catalog, table, definition ?? new(), job.Cancellation)
+            .FindAsync(job.Catalog, table, lease?.Definition ?? new(), job.Cancellation)
             .ConfigureAwait(false);
         foreach (var reference in references.Stored.Select(stored => stored.Schema).OfType<IndexSchema>())
         {

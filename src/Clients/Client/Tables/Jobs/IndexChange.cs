@@ -158,7 +158,8 @@ internal sealed class IndexChange(TableJob job, TableSchema table)
         var samples = await IndexSamples
             .ReadAsync(client, table.Keys.SamplesOf(stored.Name), job.Cancellation)
             .ConfigureAwait(false);
-        return stored.Definition.FindDifference(index, samples, client.Serializer) is not null;
+        return stored.Definition.FindDifference(index, samples, client.Serializer, hasLocalTimes: stored.Differs)
+            is not null;
     }
 
     /// <summary>Adds an index to the definition, unless another job has. Returns it as it is stored.</summary>
@@ -172,7 +173,11 @@ internal sealed class IndexChange(TableJob job, TableSchema table)
                 stored.Schema?.Declared == index && stored.Definition.IsLive && stored.Definition.Id != oldId
             );
             if (own is not null)
+            {
+                await job.EditAsync(editor => editor.Indexes.ResumeAsync(own.Schema!)).ConfigureAwait(false);
                 return own.Schema!;
+            }
+
             if (map.Definition.FindComplete(index.Name)?.Number > index.Version)
                 throw IndexNotReadyException.Of($"{index}");
             if (

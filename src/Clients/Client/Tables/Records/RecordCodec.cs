@@ -76,10 +76,10 @@ internal sealed class RecordCodec(string table)
     /// <summary>Returns what to do about a stored value that the class cannot read.</summary>
     public static string AdviceFor(byte[] value, ITikvSerializer serializer) =>
         serializer is JsonTikvSerializer && !IsJson(value)
-            ? "It is not JSON: restore it, or delete this exception's Key as a plain key, and call VerifyAsync with "
-                + "repair on each index"
+            ? "It is not JSON: restore it, or call the table's DeleteAsync"
             : "If a newer release has written it, with a derived type or a value that this class lacks, deploy that "
-                + "release. Otherwise correct the class, its key function or a migration";
+                + "release. Otherwise correct the class, its key function or a migration, or the record "
+                + "with the release that has written it";
 
     public static byte[] Apply(IEnumerable<MigrationStep> steps, byte[] json, ITikvSerializer serializer) =>
         ToUtf8(steps.Aggregate(JsonNode.Parse(json), (record, step) => step.Apply(record, serializer)));
