@@ -99,7 +99,8 @@ internal sealed class GrpcConnection : IDisposable
         {
             Status = failure is RpcException e && IsResponse(e) ? e.StatusCode : null,
             IsUnexecuted =
-                (failure as RpcException)?.Trailers.Get(StoreUnreachableException.UnexecutedTrailer) is not null,
+                failure is RpcException { StatusCode: StatusCode.Unimplemented }
+                || (failure as RpcException)?.Trailers.Get(StoreUnreachableException.UnexecutedTrailer) is not null,
             WasConnected = _stream is not null,
             IsTlsFailure = tlsProblem is not null,
         };
