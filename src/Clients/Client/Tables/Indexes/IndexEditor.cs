@@ -106,7 +106,7 @@ internal sealed class IndexEditor(DefinitionEditor editor, ITransaction transact
             )
                 continue;
             await AdvanceAsync(table.Name, name, seen, IndexState.Draining).ConfigureAwait(false);
-            // With its samples, it would count as dropped on purpose.
+            // If the samples stayed, programs would take the index for dropped, and write without its constraint.
             await DeleteAsync(key).ConfigureAwait(false);
             hasChanged = true;
         }

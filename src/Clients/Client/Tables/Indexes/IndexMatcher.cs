@@ -37,7 +37,7 @@ internal sealed class IndexMatcher(TableCatalog catalog, TableSchema table)
             : await CompareAsync(lease, cancellation).ConfigureAwait(false);
     }
 
-    /// <summary>Stores the samples that a map misses, and deletes those that nobody needs.</summary>
+    /// <summary>Stores samples for the indexes that lack current ones, and deletes those of removed indexes.</summary>
     public async Task UpdateSamplesAsync(IndexMap map, CancellationToken cancellation)
     {
         await catalog.EditAsync(editor => editor.Indexes.UpdateSamplesAsync(map), cancellation).ConfigureAwait(false);
