@@ -105,7 +105,11 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
         await EnqueueAsync("a");
         for (var i = 1; i <= 2; i++)
         {
-            var host = await StartAsync(HangAsync, options => options.LeaseDuration = TimeSpan.FromHours(1));
+            var host = await StartAsync(HangAsync, options =>
+            {
+                options.LeaseDuration = TimeSpan.FromHours(1);
+                options.ShutdownGrace = TimeSpan.Zero;
+            });
             await Eventually.TrueAsync(() => attempts.Count == i, "the job has started");
             await host.StopAsync();
             Assert.Equal(1, (await _queue.GetStatusAsync(Transactions)).Backlog);

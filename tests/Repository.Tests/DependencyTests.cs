@@ -37,7 +37,7 @@ public class DependencyTests
     [InlineData("Placement", "", "Cronos")]
     [InlineData("ActorProtocol", "", "Akka")]
     [InlineData("Actors", "ActorProtocol Cluster Placement Raft Regions Storage", "Akka DotNetty")]
-    [InlineData("Client", "", "DistributedLock Grpc.Core.Api Grpc.Net.Client")]
+    [InlineData("Client", "", "Cronos DistributedLock Grpc.Core.Api Grpc.Net.Client")]
     [InlineData("Akka", "ActorProtocol Client", "Akka")]
     [InlineData("Backup", "Client", "AWSSDK Azure ZstdSharp")]
     [InlineData("WebConsole", "Client Cluster Regions", "")]

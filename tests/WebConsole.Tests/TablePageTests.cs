@@ -1,6 +1,7 @@
 using System.Net;
 using System.Text.RegularExpressions;
 using TiKvActors.Client;
+using TiKvActors.Client.Queues;
 
 namespace TiKvActors.WebConsole.Tests;
 
@@ -136,10 +137,13 @@ public sealed class TablePageTests(SharedPlayground cluster) : IDisposable
         var transactions = client.Transactions;
         foreach (var id in new[] { "a", "b", "c" })
             await transactions.RunAsync(t => queue.EnqueueAsync(t, new Line(0, 1, "fig"), new() { Id = id }));
-        var once = new TikvWorkerOptions { MaxAttempts = 0 };
-        await transactions.RunAsync(t =>
-            queue.Store.ChangeAsync(t, "a", job => job.Fail("<b>refused</b>", job.Due, once, 0), default)
-        );
+        JobEvent[] failure =
+        [
+            new JobEvent.Start(1, default),
+            new JobEvent.Fail(1, "<b>refused</b>", default, IsLast: true),
+        ];
+        foreach (var happening in failure)
+            await transactions.RunAsync(t => queue.Store.ApplyAsync(t, "a", happening, default));
         await transactions.RunAsync(t =>
             new TikvTable<Line, int>("queue:other", line => line.Id).PutAsync(t, new Line(0, 1, ""))
         );

@@ -19,7 +19,12 @@ internal sealed class OwnJobs(ITikvClient client) : IJobs, IJobHandler<Mail>, IA
                 services
                     .AddSingleton(client)
                     .AddSingleton(this)
-                    .AddTikvWorker<Mail, OwnJobs>(_queue, options => options.Concurrency = workers)
+                    .AddTikvWorker<Mail, OwnJobs>(_queue, options =>
+                    {
+                        options.Concurrency = workers;
+                        // Its idle handlers wait for their tokens.
+                        options.ShutdownGrace = TimeSpan.Zero;
+                    })
             )
             .Build();
         return _application.StartAsync(cancellation);

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging.Abstractions;
 using TiKvActors.Client.Queues;
 using TiKvActors.Client.Tests.Tables;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tests.Queues;
@@ -9,12 +10,11 @@ namespace TiKvActors.Client.Tests.Queues;
 public sealed class QueueTests : TableTestBase
 {
     private static readonly TimeSpan _lease = TimeSpan.FromSeconds(30);
-    private static readonly ClaimRequest _claim = new(Limit: 100, Skip: 0, After: null, _lease, TimeSpan.FromHours(1));
 
     private readonly TikvQueue<Mail> _queue = new("mail");
 
     [Fact]
-    public void Job_exists_only_if_its_transaction_commits_and_its_id_is_free() =>
+    public void Job_exists_only_if_its_transaction_commits_and_none_waits_under_its_id() =>
         Time.Run(async () =>
         {
             using var aborted = await Client.BeginAsync();
@@ -25,9 +25,11 @@ public sealed class QueueTests : TableTestBase
 
             var job = Assert.Single(await ClaimAsync());
             Assert.Equal("""{"to":"a"}"""u8.ToArray(), job.Value);
-            Assert.False(await EnqueueAsync("a"));
-            Assert.True(await CompleteAsync(job));
             Assert.True(await EnqueueAsync("a"));
+            Assert.False(await EnqueueAsync("a"));
+            Assert.Empty(await ClaimAsync());
+            Assert.True(await CompleteAsync(job));
+            Assert.Single(await ClaimAsync());
         });
 
     [Theory]
@@ -71,7 +73,7 @@ public sealed class QueueTests : TableTestBase
             var jobs = await ClaimAsync();
             Assert.Equal(2, jobs.Count);
             var requests = await RequestsOfAsync(transaction =>
-                _queue.Store.ChangeAsync(transaction, jobs[0].Id, _ => null, default, jobs[0].Claim)
+                _queue.Store.ApplyAsync(transaction, jobs[0].Id, new JobEvent.Complete(jobs[0].Claim), default)
             );
             Assert.Single(requests.Split(' '), request => request.EndsWith("Get"));
         });
@@ -80,11 +82,11 @@ public sealed class QueueTests : TableTestBase
     public void Largest_claim_in_one_region_commits_in_one_phase() =>
         Time.Run(async () =>
         {
-            foreach (var _ in Enumerable.Range(0, QueueStore.MaxBatchJobs))
+            foreach (var _ in Enumerable.Range(0, QueueTable.MaxBatchJobs))
                 await EnqueueAsync($"{Guid.NewGuid():N}");
             Cluster.KvRequests.Clear();
 
-            Assert.Equal(QueueStore.MaxBatchJobs, (await ClaimAsync()).Count);
+            Assert.Equal(QueueTable.MaxBatchJobs, (await ClaimAsync()).Count);
 
             var prewrites = Cluster.KvRequests.Select(sent => sent.Request).OfType<PrewriteRequest>();
             Assert.True(Assert.Single(prewrites).TryOnePc);
@@ -97,7 +99,7 @@ public sealed class QueueTests : TableTestBase
             await EnqueueAsync("late", TimeSpan.FromMinutes(5));
             await EnqueueAsync("soon", TimeSpan.FromMinutes(1));
             await EnqueueAsync("never", TimeSpan.MaxValue);
-            var (none, untilNext, _) = await _queue.Store.ClaimAsync(Client, _claim, default);
+            var (none, untilNext, _) = await ClaimAsync(Client);
             Assert.Empty(none);
             Assert.Equal(60, untilNext!.Value.TotalSeconds, tolerance: 1);
 
@@ -108,22 +110,101 @@ public sealed class QueueTests : TableTestBase
             Assert.Equal(["soon", "late"], (await ClaimAsync()).Select(job => job.Id));
         });
 
-    [Theory]
-    [InlineData(1, "bc")]
-    [InlineData(2, "cd")]
-    [InlineData(3, "ab")]
-    [InlineData(100, "bc")]
-    public void Claims_that_skip_more_jobs_than_there_are_still_choose_different_ones(int skip, string expected) =>
+    [Fact]
+    public void Claim_skips_any_number_of_locked_jobs() =>
         Time.Run(async () =>
         {
-            foreach (var id in "abcd")
+            await using var slow = await Client.BeginAsync(new() { Pessimistic = true });
+            foreach (var id in Enumerable.Range(0, 50))
+            {
                 await EnqueueAsync($"{id}");
-            var claim = await _queue.Store.ClaimAsync(Client, _claim with { Limit = 2, Skip = skip }, default);
-            Assert.Equal(expected, string.Concat(claim.Jobs.Select(job => job.Id)));
+                Assert.False(await _queue.EnqueueAsync(slow, new(""), new() { Id = $"{id}" }));
+            }
+
+            await EnqueueAsync("later");
+            Assert.Equal("later", Assert.Single((await ClaimAsync(Client, limit: 1)).Jobs).Id);
         });
 
     [Theory]
-    [InlineData("reschedule")]
+    [InlineData(null)]
+    [InlineData("no job")]
+    [InlineData("{}")]
+    public void Record_that_was_written_directly_stops_no_other_job(string? value) =>
+        Time.Run(async () =>
+        {
+            await EnqueueAsync("a");
+            await EnqueueAsync("b");
+            var key = new TupleKey("table:queue:mail", "record", "a");
+            await Client.RunAsync(t => value is null ? t.DeleteAsync(key) : t.PutAsync(key, value));
+
+            Assert.Equal("b", Assert.Single(await ClaimAsync()).Id);
+            Assert.Equal(new(0, null, 0, 1, value is null ? 0 : 1), await _queue.GetStatusAsync(Client));
+        });
+
+    [Fact]
+    public void Completion_can_reschedule_its_own_job_without_raising_the_format() =>
+        Time.Run(async () =>
+        {
+            await EnqueueAsync("a");
+            var job = Assert.Single(await ClaimAsync());
+            await Client.RunAsync(async transaction =>
+            {
+                await _queue.Store.ApplyAsync(transaction, "a", new JobEvent.Complete(job.Claim), default);
+                Assert.True(await _queue.RescheduleAsync(transaction, "a", TimeSpan.Zero));
+            });
+
+            var again = Assert.Single(await ClaimAsync());
+            Assert.NotEqual(job.IdempotencyKey, again.IdempotencyKey);
+            Assert.StartsWith("""{"format":1,""", await Client.GetStringAsync(new TupleKey("table:queue:mail")));
+            await EnqueueAsync("a");
+            Assert.StartsWith("""{"format":2,""", await Client.GetStringAsync(new TupleKey("table:queue:mail")));
+        });
+
+    [Fact]
+    public void Sequence_keeps_its_interval_between_starts() =>
+        Time.Run(async () =>
+        {
+            var options = new JobOptions { Sequence = "tenant", Interval = TimeSpan.FromSeconds(10) };
+            await Client.RunAsync(t => _queue.EnqueueAsync(t, new("1"), options));
+            Assert.True(await CompleteAsync(Assert.Single(await ClaimAsync())));
+            await Client.RunAsync(t => _queue.EnqueueAsync(t, new("2"), options));
+            Assert.Empty(await ClaimAsync());
+            Assert.Equal(10, (await ClaimAsync(Client)).UntilNext!.Value.TotalSeconds, tolerance: 1);
+            Time.Pass(options.Interval + TimeSpan.FromSeconds(1));
+            Assert.Single(await ClaimAsync());
+        });
+
+    /// <summary>In Zurich, 2:30 is missing on 28 March 2027, and occurs twice on 31 October.</summary>
+    [Theory]
+    [InlineData("2027-03-27T00:00Z")]
+    [InlineData("2027-10-30T00:00Z")]
+    public void Recurring_job_is_enqueued_once_a_day_by_any_number_of_instances(DateTimeOffset start) =>
+        Time.Run(async () =>
+        {
+            var zone = TimeZoneInfo.FindSystemTimeZoneById("Europe/Zurich");
+            var nightly = new RecurringJob<Mail>(_queue, "nightly", "30 2 * * *", zone, new("all"));
+            var other = await ConnectAsync();
+            var ids = new List<string>();
+            for (var now = start; now < start.AddDays(3); now = now.AddMinutes(30))
+            {
+                await Task.WhenAll(nightly.ServeAsync(Client, now, default), nightly.ServeAsync(other, now, default));
+                ids.AddRange((await ClaimAsync()).Select(job => job.Id));
+            }
+
+            Assert.Equal(3, ids.Count);
+            // Neither an outage nor days without a worker give more than one job.
+            foreach (var day in new[] { 10, 11, 12 })
+                await nightly.ServeAsync(Client, start.AddDays(day), default);
+            Assert.Single(await ClaimAsync());
+        });
+
+    [Theory]
+    [InlineData("every day")]
+    [InlineData("0 0 30 2 *")]
+    public void Invalid_schedule_is_refused(string cron) =>
+        Assert.Throws<ArgumentException>(() => new RecurringJob<Mail>(_queue, "a", cron, TimeZoneInfo.Utc, new("")));
+
+    [Theory]
     [InlineData("cancel")]
     [InlineData("expire")]
     public void Worker_that_has_lost_its_job_cannot_complete_it(string cause) =>
@@ -132,8 +213,6 @@ public sealed class QueueTests : TableTestBase
             await EnqueueAsync("a");
             var lost = Assert.Single(await ClaimAsync());
             Assert.Equal(0, await ExpireAsync());
-            if (cause == "reschedule")
-                Assert.True(await Client.RunAsync(t => _queue.RescheduleAsync(t, "a", TimeSpan.Zero)));
             if (cause == "cancel")
                 Assert.True(await Client.RunAsync(t => _queue.CancelAsync(t, "a")) && await EnqueueAsync("a"));
             Time.Pass(2 * _lease);
@@ -168,43 +247,14 @@ public sealed class QueueTests : TableTestBase
                 for (var attempt = 1; attempt <= 3; attempt++)
                 {
                     Time.Pass(TimeSpan.FromHours(1));
-                    Assert.Equal(100, (await ClaimAsync()).Count(job => job.Attempts == attempt));
+                    List<JobRecord> jobs = [.. await ClaimAsync(), .. await ClaimAsync(), .. await ClaimAsync()];
+                    Assert.Equal(100, jobs.Count(job => job.Attempts == attempt));
                     Time.Pass(2 * _lease);
+                    Assert.Equal(100, (await _queue.GetStatusAsync(Client)).Backlog);
                     Assert.Equal(100, await ExpireAsync());
                 }
             }
         });
-
-    [Fact]
-    public async Task Worker_claims_a_job_although_each_commit_takes_longer_than_it_first_waits()
-    {
-        var slowCluster = new FakeCluster();
-        await using var client = await slowCluster.ConnectAsync();
-        await client.Transactions.RunAsync(transaction => _queue.EnqueueAsync(transaction, new("a")));
-        slowCluster.OnKv = async (_, request, _, attempt) =>
-        {
-            if (request is PrewriteRequest)
-                await Task.Delay(TimeSpan.FromSeconds(1.3), attempt);
-            return null;
-        };
-        var started = new TaskCompletionSource<JobRecord>(TaskCreationOptions.RunContinuationsAsynchronously);
-        var worker = new QueueWorker(new(client, _queue.Store, new(), HandleAsync, NullLogger.Instance));
-        using var stopping = new CancellationTokenSource();
-
-        var running = worker.RunAsync(stopping.Token);
-
-        var job = await started.Task.WaitAsync(TimeSpan.FromSeconds(30));
-        Assert.Equal(1, job.Attempts);
-        await stopping.CancelAsync();
-        await running;
-
-        Task HandleAsync(JobAttempt attempt, CancellationToken cancellation)
-        {
-            slowCluster.OnKv = null;
-            started.SetResult(attempt.Job);
-            return Task.CompletedTask;
-        }
-    }
 
     [Fact]
     public async Task Worker_that_stops_during_a_claim_awaits_it_and_hands_its_job_back()
@@ -223,12 +273,18 @@ public sealed class QueueTests : TableTestBase
             wasAbandoned = attempt.IsCancellationRequested;
             return null;
         };
-        var context = new WorkerContext(client, _queue.Store, new(), (_, _) => Task.CompletedTask, NullLogger.Instance);
+        var context = new WorkerContext(
+            client.Transactions,
+            _queue.Store,
+            new(),
+            (_, _) => Task.FromResult<TimeSpan?>(null),
+            NullLogger.Instance
+        );
 
-        await new QueueWorker(context).RunAsync(stopping.Token);
+        await new QueueWorker(client, context).RunAsync(stopping.Token);
 
         Assert.False(wasAbandoned);
-        var claim = await _queue.Store.ClaimAsync(client.Transactions, _claim, default);
+        var claim = await ClaimAsync(client.Transactions);
         Assert.Equal(1, Assert.Single(claim.Jobs).Attempts);
     }
 
@@ -258,6 +314,8 @@ public sealed class QueueTests : TableTestBase
             using var transaction = await Client.BeginAsync();
             await RefusesAsync(new(new string('x', 1 << 20)), null);
             await RefusesAsync(new("a"), new() { Id = "" });
+            await RefusesAsync(new("a"), new() { Replace = true });
+            await RefusesAsync(new("a"), new() { Interval = _lease });
             await RefusesAsync(new("a"), new() { Delay = _lease, At = DateTimeOffset.MaxValue });
 
             Task RefusesAsync(Mail mail, JobOptions? options) =>
@@ -267,16 +325,21 @@ public sealed class QueueTests : TableTestBase
     private Task<bool> EnqueueAsync(string id, TimeSpan? delay = null) =>
         Client.RunAsync(transaction => _queue.EnqueueAsync(transaction, new(id), new() { Id = id, Delay = delay }));
 
-    private async Task<List<JobRecord>> ClaimAsync() => (await _queue.Store.ClaimAsync(Client, _claim, default)).Jobs;
+    private async Task<List<JobRecord>> ClaimAsync() => (await ClaimAsync(Client)).Jobs;
+
+    private Task<ClaimResult> ClaimAsync(ITransactionClient client, int limit = 100) =>
+        new JobClaim(_queue.Store.Table, _lease, default).RunAsync(client, limit);
 
     private Task<bool> CompleteAsync(JobRecord job) =>
-        Client.RunAsync(transaction => _queue.Store.ChangeAsync(transaction, job.Id, _ => null, default, job.Claim));
+        Client.RunAsync(transaction =>
+            _queue.Store.ApplyAsync(transaction, job.Id, new JobEvent.Complete(job.Claim), default)
+        );
 
     private Task<long> ExpireAsync() =>
         _queue.Store.ChangeOverdueAsync(
             Client,
             JobState.Running,
-            (job, now) => job.Fail("died", now, new() { MaxAttempts = 3 }, random: 1),
+            (job, now) => new JobEvent.Fail(job.Claim, "died", TimestampLayout.TimeOf(now), IsLast: job.Attempts == 3),
             default
         );
 

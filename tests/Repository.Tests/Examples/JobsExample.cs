@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.Http.Json;
 using Microsoft.Extensions.DependencyInjection;
 using TiKvActors.Client;
 
@@ -21,6 +23,10 @@ internal static class JobsExample
         // begin
         builder.Services.AddTikvExpiry(Logins.Sessions);
         // end
+        // begin
+        var zurich = TimeZoneInfo.FindSystemTimeZoneById("Europe/Zurich");
+        builder.Services.AddTikvRecurringJob(Post.Outbox, "nightly", "0 3 * * *", zurich, new Mail("ops", "Report"));
+        // end
         using var host = builder.Build();
         var client = host.Services.GetRequiredService<ITikvClient>();
         await client.Transactions.RunAsync(txn => Logins.Sessions.PutAsync(txn, new("a", DateTime.UnixEpoch)));
@@ -40,12 +46,14 @@ internal static class JobsExample
         );
 
         // begin
-        var reminder = new JobOptions { Id = "cart-ada", Delay = TimeSpan.FromDays(1) };
-        await client.Transactions.RunAsync(async txn =>
+        var reminder = new JobOptions
         {
-            if (!await Post.Outbox.EnqueueAsync(txn, new Mail("ada@example.org", "Your cart is waiting."), reminder))
-                await Post.Outbox.RescheduleAsync(txn, "cart-ada", TimeSpan.FromDays(1));
-        });
+            Id = "cart-ada",
+            Delay = TimeSpan.FromDays(1),
+            Replace = true,
+        };
+        var mail = new Mail("ada@example.org", "Your cart is waiting.");
+        await client.Transactions.RunAsync(txn => Post.Outbox.EnqueueAsync(txn, mail, reminder));
         await client.Transactions.RunAsync(txn => Post.Outbox.CancelAsync(txn, "cart-ada"));
         // end
 
@@ -57,7 +65,37 @@ internal static class JobsExample
         // end
         Assert.Equal(new QueueStatus(0, null, 0, 0, 0), status);
         await host.StopAsync();
+        await SendHookAsync(client, new Hook("ada", new Uri("http://localhost/hook"), "paid"));
     }
+
+    private static async Task SendHookAsync(ITikvClient client, Hook hook)
+    {
+        // begin
+        var inOrder = new JobOptions { Sequence = hook.Tenant, Interval = TimeSpan.FromMilliseconds(100) };
+        await client.Transactions.RunAsync(txn => Hooks.Queue.EnqueueAsync(txn, hook, inOrder));
+        // end
+        using var http = new HttpClient(new BusyOnce());
+        Assert.Equal(2, await Hooks.Queue.RunAllAsync(client.Transactions, new Hooks(http)));
+    }
+
+    // begin
+    public record Hook(string Tenant, Uri Url, string Body);
+
+    public class Hooks(HttpClient http) : IJobHandler<Hook>
+    {
+        public static readonly TikvQueue<Hook> Queue = new("hook");
+
+        public async Task HandleAsync(TikvJob<Hook> job, CancellationToken cancellationToken)
+        {
+            using var response = await http.PostAsJsonAsync(job.Value.Url, job.Value.Body, cancellationToken);
+            if (response.StatusCode == HttpStatusCode.TooManyRequests)
+                job.Snooze(response.Headers.RetryAfter);
+            else
+                response.EnsureSuccessStatusCode();
+        }
+    }
+
+    // end
 
     // begin
     public record Mail(string To, string Text);
@@ -93,6 +131,19 @@ internal static class JobsExample
     }
 
     // end
+
+    private sealed class BusyOnce : HttpMessageHandler
+    {
+        private int _requests;
+
+        protected override Task<HttpResponseMessage> SendAsync(
+            HttpRequestMessage request,
+            CancellationToken cancellationToken
+        ) =>
+            Task.FromResult(
+                new HttpResponseMessage(++_requests == 1 ? HttpStatusCode.TooManyRequests : HttpStatusCode.OK)
+            );
+    }
 
     private sealed class MailServer : IMailServer
     {

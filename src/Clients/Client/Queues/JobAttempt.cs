@@ -1,85 +1,55 @@
-using System.Diagnostics;
 using System.Runtime.ExceptionServices;
-using Microsoft.Extensions.Logging;
 using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Client.Queues;
 
-/// <summary>What the attempts of one worker share.</summary>
-/// <param name="Handle">Deserializes the job, and calls the application's handler.</param>
-internal sealed record WorkerContext(
-    ITikvClient Client,
-    QueueStore Store,
-    TikvWorkerOptions Options,
-    Func<JobAttempt, CancellationToken, Task> Handle,
-    ILogger Log
-)
-{
-    /// <param name="job">The job as it was while it ran.</param>
-    public void LogFailure(JobRecord job, Exception failure)
-    {
-        if (job.Attempts < Options.MaxAttempts)
-            Log.AttemptFailed(job.Id, Store.Name, job.Attempts, failure);
-        else
-            Log.DeadLetter(job.Id, Store.Name, job.Attempts, failure);
-    }
-}
-
-/// <summary>Runs the handler of a claimed job, renews its lease meanwhile, and stores the outcome.</summary>
+/// <summary>Runs the handler of a claimed job, and stores the outcome.</summary>
 internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
 {
-    /// <summary>How long a shutdown waits for a cancelled handler, which may be nearly done.</summary>
-    private static readonly TimeSpan _shutdownGrace = TimeSpan.FromSeconds(5);
+    /// <summary>How long a handler may take to end after its token is cancelled.</summary>
+    private static readonly TimeSpan _cancellationGrace = TimeSpan.FromSeconds(5);
 
-    /// <summary>Keeps a renewal from conflicting with the first run of the completion.</summary>
-    private readonly SemaphoreSlim _writing = new(1);
+    private readonly JobLease _lease = new(worker, job);
 
-    /// <summary>The transaction of that run; null unless a completion has begun one, and is still running.</summary>
-    private volatile ITransaction? _firstRun;
-    private volatile bool _isCompleted;
+    // Neither has a timer, and an abandoned handler may still use them, so they are not disposed of.
+    private readonly CancellationTokenSource _interrupted = new();
+    private readonly CancellationTokenSource _abandoned = new();
+
     private volatile ExceptionDispatchInfo? _completionFailure;
-    private bool _isLost;
+
+    private enum Interruption
+    {
+        None,
+        Timeout,
+        Shutdown,
+        LostLease,
+    }
 
     public JobRecord Job => job;
 
+    /// <summary>The handler, which runs on after <see cref="RunAsync"/> if it has ignored its token.</summary>
+    public Task Handling { get; private set; } = Task.CompletedTask;
+
     private string Queue => worker.Store.Name;
 
-    /// <param name="claimedAt">The <see cref="Stopwatch"/>'s time before the claim began.</param>
+    /// <param name="claimedAt">The stopwatch's time before the claim began.</param>
     public async Task RunAsync(long claimedAt, CancellationToken stopping)
     {
-        using var cancellation = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-        CancelAtLeaseEnd(cancellation, claimedAt);
-        var token = cancellation.Token;
-        var handling = Task.Run(() => QueueTelemetry.ProcessAsync(Queue, job, () => HandleAsync(token)), stopping);
-        var renewedAt = claimedAt;
-        while (
-            !await EndsAsync(handling, RestOf(worker.Options.RenewalInterval, renewedAt), stopping)
-                .ConfigureAwait(false)
-        )
+        if (stopping.IsCancellationRequested)
         {
-            if (stopping.IsCancellationRequested)
-                break;
-            renewedAt = Stopwatch.GetTimestamp();
-            await RenewAsync(cancellation, stopping).ConfigureAwait(false);
+            await HandBackAsync(_ => job.Due).ConfigureAwait(false);
+            return;
         }
 
-        try
-        {
-            await handling.WaitAsync(_shutdownGrace, CancellationToken.None).ConfigureAwait(false);
-        }
-        catch (Exception e) when (_isCompleted)
-        {
-            worker.Log.FailedAfterCompletion(job.Id, Queue, e);
-        }
-        catch (Exception) when (stopping.IsCancellationRequested)
-        {
-            await TryChangeAsync("hand back", (stored, _) => stored.HandBack(), CancellationToken.None)
-                .ConfigureAwait(false);
-        }
-        catch (Exception e)
-        {
-            await FailAsync(e).ConfigureAwait(false);
-        }
+        Handling = Task.Run(() => QueueTelemetry.ProcessAsync(Queue, job, HandleAsync), CancellationToken.None);
+        // Most jobs end before they need anything else.
+        var quiet = JobLease.RestOf(Durations.Min(worker.Options.RenewalInterval, worker.Options.Timeout), claimedAt);
+        await Handling.WaitAsync(quiet, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var interruption = Handling.IsCompleted
+            ? Interruption.None
+            : await SuperviseAsync(claimedAt, stopping).ConfigureAwait(false);
+        await StoreOutcomeAsync(interruption).ConfigureAwait(false);
+        await _lease.CleanUpAsync().ConfigureAwait(false);
     }
 
     /// <inheritdoc cref="TikvJob{T}.CompleteAsync"/>
@@ -89,137 +59,156 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
         CancellationToken cancellation
     )
     {
-        await _writing.WaitAsync(cancellation).ConfigureAwait(false);
+        // The transaction of a handler that hangs must not keep the job locked.
+        using var linked = CancellationTokenSource.CreateLinkedTokenSource(cancellation, _abandoned.Token);
         try
         {
-            if (_isCompleted)
-                throw new InvalidOperationException($"job {job.Id} of queue {Queue} is completed already");
-            var last = await worker
-                .Client.Transactions.RunAsync(DeleteAndWriteAsync, options, cancellation)
-                .ConfigureAwait(false);
-            if (last.CommitTimestamp is null)
-                throw new InvalidOperationException($"the completion of job {job.Id} of queue {Queue} was rolled back");
-            _isCompleted = true;
+            await _lease.ReleaseAsync(CommitAsync, linked.Token).ConfigureAwait(false);
         }
         catch (Exception e)
         {
             _completionFailure = ExceptionDispatchInfo.Capture(e);
             throw;
         }
-        finally
+
+        async Task CommitAsync()
         {
-            _firstRun = null;
-            _writing.Release();
+            var last = await worker
+                .Transactions.RunAsync(DeleteAndWriteAsync, options, linked.Token)
+                .ConfigureAwait(false);
+            if (last.CommitTimestamp is null)
+                throw new InvalidOperationException($"the completion of job {job.Id} of queue {Queue} was rolled back");
         }
 
         async Task<ITransaction> DeleteAndWriteAsync(ITransaction transaction)
         {
-            _firstRun ??= transaction;
-            var deletion = worker.Store.ChangeAsync(transaction, job.Id, _ => null, cancellation, job.Claim);
-            if (!await deletion.ConfigureAwait(false))
-                throw new JobLostException(
-                    $"the worker has lost job {job.Id} of queue {Queue}: "
-                        + "it was cancelled or rescheduled, or its lease has ended"
-                );
+            var completion = new JobEvent.Complete(job.Claim);
+            if (!await worker.Store.ApplyAsync(transaction, job.Id, completion, linked.Token).ConfigureAwait(false))
+                throw Lost();
             await body(transaction).ConfigureAwait(false);
             return transaction;
         }
     }
 
-    private static TimeSpan RestOf(TimeSpan time, long since) =>
-        Durations.Remaining(time, Stopwatch.GetElapsedTime(since));
+    private JobLostException Lost() =>
+        new($"the worker has lost job {job.Id} of queue {Queue}: it was cancelled, or its lease has ended");
 
-    private static async Task<bool> EndsAsync(Task task, TimeSpan timeout, CancellationToken cancellation)
+    private async Task HandleAsync()
     {
-        await task.WaitAsync(timeout, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return task.IsCompleted;
-    }
-
-    private async Task HandleAsync(CancellationToken cancellation)
-    {
-        await worker.Handle(this, cancellation).ConfigureAwait(false);
-        if (_isCompleted)
+        var snooze = await worker.Handle(this, _interrupted.Token).ConfigureAwait(false);
+        if (_lease.IsReleased)
             return;
         // A handler that has caught one of these has not done its work.
         _completionFailure?.Throw();
-        cancellation.ThrowIfCancellationRequested();
+        if (snooze is { } delay)
+        {
+            await _lease.ReleaseAsync(() => SnoozeAsync(delay), _abandoned.Token).ConfigureAwait(false);
+            return;
+        }
+
+        _interrupted.Token.ThrowIfCancellationRequested();
         await CompleteAsync(_ => Task.CompletedTask, TransactionOptions.Internal, CancellationToken.None)
             .ConfigureAwait(false);
     }
 
-    private void CancelAtLeaseEnd(CancellationTokenSource cancellation, long requestedAt) =>
-        cancellation.CancelAfter(RestOf(worker.Options.LeaseDuration, requestedAt));
-
-    private async Task RenewAsync(CancellationTokenSource cancellation, CancellationToken stopping)
+    private async Task SnoozeAsync(TimeSpan delay)
     {
-        if (_isLost)
+        var snoozing = worker.Store.ApplyAsync(
+            worker.Transactions,
+            job.Id,
+            now => new JobEvent.HandBack(job.Claim, now + delay),
+            _abandoned.Token
+        );
+        if (!await snoozing.ConfigureAwait(false))
+            throw Lost();
+    }
+
+    /// <summary>Keeps the lease until the handler has ended, or has ignored a cancellation.</summary>
+    private async Task<Interruption> SuperviseAsync(long claimedAt, CancellationToken stopping)
+    {
+        using var ended = new CancellationTokenSource();
+        using var shutdown = new CancellationTokenSource();
+        await using var registration = stopping
+            .Register(() => shutdown.CancelAfter(worker.Options.ShutdownGrace))
+            .ConfigureAwait(false);
+        var lost = _lease.KeepAsync(claimedAt, ended.Token);
+        var rest = JobLease.RestOf(worker.Options.Timeout, claimedAt);
+        await ((Task)Task.WhenAny(Handling, lost))
+            .WaitAsync(rest, shutdown.Token)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var interruption =
+            Handling.IsCompleted ? Interruption.None
+            : lost.IsCompleted ? Interruption.LostLease
+            : shutdown.IsCancellationRequested ? Interruption.Shutdown
+            : Interruption.Timeout;
+        if (interruption != Interruption.None)
+        {
+            // The handler's callbacks may hang too.
+            _ = _interrupted.CancelAsync();
+            await Handling
+                .WaitAsync(_cancellationGrace, CancellationToken.None)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        await ended.CancelAsync().ConfigureAwait(false);
+        await lost.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return interruption;
+    }
+
+    private async Task StoreOutcomeAsync(Interruption interruption)
+    {
+        if (!Handling.IsCompleted)
+        {
+            _ = _abandoned.CancelAsync();
+            worker.Log.Abandoned(job.Id, Queue);
+            var cause =
+                interruption == Interruption.Timeout ? "its timeout"
+                : interruption == Interruption.Shutdown ? "a shutdown"
+                : "the end of its lease";
+            if (!_lease.IsReleased)
+                await FailAsync(new TimeoutException($"the handler has ignored its token after {cause}"))
+                    .ConfigureAwait(false);
             return;
-        // Retries may outlast the lease, so they don't hold up a renewal. It costs them at most one more run.
-        var isAlone = _writing.Wait(0, CancellationToken.None);
-        if (!isAlone && _firstRun is not { IsOpen: false })
-            return;
+        }
+
         try
         {
-            if (_isCompleted)
-            {
-                cancellation.CancelAfter(Timeout.InfiniteTimeSpan);
-                return;
-            }
-
-            var requestedAt = Stopwatch.GetTimestamp();
-            var isHeld = await TryChangeAsync("renew the lease of", Extend, stopping).ConfigureAwait(false);
-            // Otherwise the completion may have deleted the job.
-            _isLost = isHeld == false && isAlone;
-            if (_isLost)
-                cancellation.CancelAfter(TimeSpan.Zero);
-            else if (isHeld == true)
-                CancelAtLeaseEnd(cancellation, requestedAt);
+            await Handling.ConfigureAwait(false);
         }
-        finally
+        catch (Exception e) when (_lease.IsReleased)
         {
-            if (isAlone)
-                _writing.Release();
+            worker.Log.FailedAfterCompletion(job.Id, Queue, e);
         }
-
-        JobRecord Extend(JobRecord stored, DateTimeOffset now) =>
-            stored with
-            {
-                LeaseEnd = now + worker.Options.LeaseDuration,
-            };
+        catch (Exception) when (interruption == Interruption.Shutdown)
+        {
+            // Other jobs get their turns first, in case this one always hangs.
+            await HandBackAsync(now => now).ConfigureAwait(false);
+        }
+        catch (Exception e)
+        {
+            var message = $"the attempt has taken longer than the worker's Timeout of {worker.Options.Timeout}";
+            await FailAsync(interruption == Interruption.Timeout ? new TimeoutException(message, e) : e)
+                .ConfigureAwait(false);
+        }
     }
+
+    private Task<bool?> HandBackAsync(Func<DateTimeOffset, DateTimeOffset> due) =>
+        TryApplyAsync("hand back", now => new JobEvent.HandBack(job.Claim, due(now)));
 
     private async Task FailAsync(Exception failure)
     {
-        var isHeld = await TryChangeAsync("record the failure of", Fail, CancellationToken.None).ConfigureAwait(false);
+        var isHeld = await TryApplyAsync("record the failure of", now => worker.FailureOf(job, $"{failure}", now))
+            .ConfigureAwait(false);
         if (isHeld == false)
             worker.Log.JobLost(job.Id, Queue);
         else
             worker.LogFailure(job, failure);
-
-        JobRecord Fail(JobRecord stored, DateTimeOffset now) =>
-            stored.Fail($"{failure}", now, worker.Options, Random.Shared.NextDouble());
     }
 
-    /// <returns>
-    /// Whether the worker still had the job. Null if the call has failed: the lease then ends by itself.
-    /// </returns>
-    private async Task<bool?> TryChangeAsync(
-        string step,
-        Func<JobRecord, DateTimeOffset, JobRecord> change,
-        CancellationToken cancellation
-    )
-    {
-        try
-        {
-            return await worker
-                .Store.ChangeClaimedAsync(worker.Client.Transactions, job, change, cancellation)
-                .ConfigureAwait(false);
-        }
-        catch (Exception e)
-        {
-            if (!cancellation.IsCancellationRequested)
-                worker.Log.StepFailed($"{step} job {job.Id}", Queue, e.Message);
-            return null;
-        }
-    }
+    private Task<bool?> TryApplyAsync(string step, Func<DateTimeOffset, JobEvent.Claimed> happening) =>
+        worker.TryAsync(
+            $"{step} job {job.Id}",
+            token => worker.Store.ApplyAsync(worker.Transactions, job.Id, happening, token),
+            CancellationToken.None
+        );
 }

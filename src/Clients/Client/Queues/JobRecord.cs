@@ -5,15 +5,7 @@ using TiKvActors.Client.Tables;
 
 namespace TiKvActors.Client.Queues;
 
-/// <summary>The numbers are stored.</summary>
-internal enum JobState
-{
-    Waiting = 0,
-    Running = 1,
-    Dead = 2,
-}
-
-/// <summary>A job as it is stored, and its transitions. All times are those of <see cref="QueueClock"/>.</summary>
+/// <summary>A job as it is stored. All times are those of <see cref="QueueClock"/>.</summary>
 /// <param name="Due">When it may start; for a dead letter, when it failed.</param>
 /// <param name="Value">The application's object, as the client's serializer has written it.</param>
 internal sealed record JobRecord(
@@ -22,8 +14,6 @@ internal sealed record JobRecord(
     [property: JsonConverter(typeof(JobRecord.ValueConverter))] byte[] Value
 )
 {
-    private const int MaxErrorLength = 4000;
-
     /// <summary>Stores the same JSON in every program, so that tools can read it.</summary>
     public static ITikvSerializer Serializer { get; } = new RecordSerializer();
 
@@ -47,45 +37,32 @@ internal sealed record JobRecord(
     /// <summary>The span that has enqueued the job, in the W3C's format; null if none.</summary>
     public string? TraceParent { get; init; }
 
-    public JobRecord Start(ulong claim, DateTimeOffset leaseEnd) =>
-        this with
-        {
-            State = JobState.Running,
-            Attempts = Attempts + 1,
-            Claim = claim,
-            LeaseEnd = leaseEnd,
-        };
+    /// <summary>The job that was enqueued under this id while this one ran; null if none.</summary>
+    public JobRecord? Next { get; init; }
 
-    /// <summary>Undoes <see cref="Start"/>. The job keeps its place.</summary>
-    public JobRecord HandBack() => Enter(JobState.Waiting, Due) with { Attempts = Attempts - 1 };
+    /// <summary>True if a job that is being enqueued, or is a <see cref="Next"/>, replaces one that waits.</summary>
+    public bool Replaces { get; init; }
 
-    /// <summary>A running job may do its work once more, so it gets a new idempotency key.</summary>
-    public JobRecord Reschedule(DateTimeOffset due) =>
-        Enter(JobState.Waiting, due) with
-        {
-            Attempts = 0,
-            Error = null,
-            IdempotencyKey = State == JobState.Running ? $"{Id}@{Claim}" : IdempotencyKey,
-        };
+    /// <summary>The id that a dead letter has left to a later job; otherwise null.</summary>
+    public string? Origin { get; init; }
 
-    /// <param name="random">From 0 to 1.</param>
-    public JobRecord Fail(string error, DateTimeOffset now, TikvWorkerOptions options, double random)
-    {
-        var next =
-            Attempts < options.MaxAttempts
-                ? Enter(JobState.Waiting, now + options.DelayAfter(Attempts, random))
-                : Enter(JobState.Dead, now);
-        return next with { Error = error[..Math.Min(error.Length, MaxErrorLength)] };
-    }
+    /// <inheritdoc cref="JobOptions.Sequence"/>
+    public string? Sequence { get; init; }
 
-    private JobRecord Enter(JobState state, DateTimeOffset due) =>
-        this with
-        {
-            State = state,
-            Due = due,
-            Claim = 0,
-            LeaseEnd = null,
-        };
+    /// <summary>
+    /// Its place in the sequence, which is a timestamp. 0 once it has started, so that it stays first.
+    /// </summary>
+    public ulong Order { get; init; }
+
+    /// <inheritdoc cref="JobOptions.Interval"/>
+    public TimeSpan Interval { get; init; }
+
+    /// <summary>True if it has members that 1.0.0-rc.2 would lose.</summary>
+    internal bool NeedsFormat2 => Next is not null || Origin is not null || Sequence is not null;
+
+    /// <summary>The places of the job and its successor in their sequences.</summary>
+    internal (string Sequence, ulong Order)[] Places =>
+        Sequence is null || State == JobState.Dead ? Next?.Places ?? [] : [(Sequence, Order), .. Next?.Places ?? []];
 
     /// <summary>Embeds a JSON object as it is, and any other value in Base64.</summary>
     internal sealed class ValueConverter : JsonConverter<byte[]>

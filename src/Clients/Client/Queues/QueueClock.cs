@@ -10,6 +10,17 @@ internal static class QueueClock
 {
     private static readonly TimeSpan _maxDelay = TimeSpan.FromDays(365_000);
 
+    /// <summary>Returns a delay that can be added to any time of a queue.</summary>
+    public static TimeSpan Clamp(TimeSpan delay) => Durations.Min(Durations.Max(delay, TimeSpan.Zero), _maxDelay);
+
+    /// <summary>Returns a place in a sequence, after those of all jobs that were enqueued before.</summary>
+    public static async Task<ulong> NextOrderAsync(ITransaction transaction, CancellationToken cancellation)
+    {
+        var context = ReaderHandle.Open(transaction).Context;
+        var call = await context.StartReadAsync("ordering a job", cancellation).ConfigureAwait(false);
+        return await context.TimestampAsync(call).ConfigureAwait(false);
+    }
+
     /// <summary>Returns a job's due time. A time in the past becomes now, so the job overtakes no other.</summary>
     /// <exception cref="InvalidRequestException">The options have two times.</exception>
     public static async Task<DateTimeOffset> DueAsync(
@@ -29,6 +40,6 @@ internal static class QueueClock
         if (delay <= TimeSpan.Zero)
             return TimestampLayout.TimeOf(await context.ApproximateNowAsync(call).ConfigureAwait(false));
         var now = await context.TimestampAsync(call).ConfigureAwait(false);
-        return TimestampLayout.TimeOf(now) + Durations.Min(delay, _maxDelay);
+        return TimestampLayout.TimeOf(now) + Clamp(delay);
     }
 }

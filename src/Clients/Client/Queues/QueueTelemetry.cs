@@ -45,11 +45,7 @@ internal static partial class QueueTelemetry
     [LoggerMessage(2, LogLevel.Error, "Job {Id} of queue {Queue} is a dead letter after {Attempts} attempts")]
     public static partial void DeadLetter(this ILogger log, string id, string queue, int attempts, Exception error);
 
-    [LoggerMessage(
-        3,
-        LogLevel.Warning,
-        "Job {Id} of queue {Queue} was cancelled or rescheduled while it ran, or its lease has ended"
-    )]
+    [LoggerMessage(3, LogLevel.Warning, "Job {Id} of queue {Queue} was cancelled while it ran, or its lease has ended")]
     public static partial void JobLost(this ILogger log, string id, string queue);
 
     [LoggerMessage(4, LogLevel.Error, "The handler of job {Id} of queue {Queue} has failed after completing it")]
@@ -57,6 +53,12 @@ internal static partial class QueueTelemetry
 
     [LoggerMessage(5, LogLevel.Warning, "Could not {Step} of queue {Queue}: {Reason}")]
     public static partial void StepFailed(this ILogger log, string step, string queue, string reason);
+
+    [LoggerMessage(6, LogLevel.Error, "The handler of job {Id} of queue {Queue} ignores its token, and is abandoned")]
+    public static partial void Abandoned(this ILogger log, string id, string queue);
+
+    [LoggerMessage(7, LogLevel.Critical, "So many handlers of queue {Queue} hang that the worker has lost a slot")]
+    public static partial void TooManyAbandoned(this ILogger log, string queue);
 
     private static Counter<long> NewCounter(string name, string description) =>
         ClientTelemetry.Meter.CreateCounter<long>(name, "{message}", description);

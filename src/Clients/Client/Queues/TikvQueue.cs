@@ -1,5 +1,7 @@
 using System.Diagnostics;
+using Microsoft.Extensions.Logging.Abstractions;
 using TiKvActors.Client.Queues;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Client;
 
@@ -28,8 +30,8 @@ public sealed class TikvQueue<T>
 
     /// <summary>Adds a job, if the transaction commits.</summary>
     /// <returns>
-    /// False if a job with this <see cref="JobOptions.Id"/> is waiting, running or a dead letter. It stays as it is.
-    /// Only a waiting one is certain to see the transaction's writes; reschedule it if you depend on that.
+    /// False if a job with this <see cref="JobOptions.Id"/> is waiting, and stays. Its next attempt will see the
+    /// transaction's writes.
     /// </returns>
     /// <exception cref="InvalidRequestException">The job has more than 1 MiB, or the options are invalid.</exception>
     public async Task<bool> EnqueueAsync(
@@ -43,6 +45,13 @@ public sealed class TikvQueue<T>
         ArgumentNullException.ThrowIfNull(job);
         if (options?.Id is { Length: 0 or > MaxIdLength })
             throw new InvalidRequestException($"the id of a job must have 1 to {MaxIdLength} characters");
+        if (options?.Sequence is { Length: 0 or > MaxIdLength })
+            throw new InvalidRequestException($"the sequence of a job must have 1 to {MaxIdLength} characters");
+        if (
+            options is { Replace: true, Id: null }
+            || (options is { Sequence: null } && options.Interval != TimeSpan.Zero)
+        )
+            throw new InvalidRequestException("Replace needs an Id, and an Interval needs a Sequence");
         var payload = transaction.Serializer.Serialize(job);
         if (payload.Length > MaxJobBytes)
             throw new InvalidRequestException(
@@ -60,6 +69,12 @@ public sealed class TikvQueue<T>
             {
                 IdempotencyKey = options?.Id is null ? null : unique,
                 TraceParent = traceParent,
+                Replaces = options?.Replace ?? false,
+                Sequence = options?.Sequence,
+                Order = options?.Sequence is null
+                    ? 0
+                    : await QueueClock.NextOrderAsync(transaction, cancellationToken).ConfigureAwait(false),
+                Interval = QueueClock.Clamp(options?.Interval ?? default),
             };
             return await Store.AddAsync(transaction, record, cancellationToken).ConfigureAwait(false);
         }
@@ -67,7 +82,7 @@ public sealed class TikvQueue<T>
 
     /// <summary>
     /// Gives a job a new due time, and all its attempts again. That also retries a dead letter. If the job is running,
-    /// its worker loses it, and it gets a new <see cref="TikvJob{T}.IdempotencyKey"/>.
+    /// it runs once more after that has ended, with a new <see cref="TikvJob{T}.IdempotencyKey"/>.
     /// </summary>
     /// <param name="delay">From now on, by the cluster's clock.</param>
     /// <returns>False if there is no such job.</returns>
@@ -87,10 +102,83 @@ public sealed class TikvQueue<T>
         CancellationToken cancellationToken = default
     ) => RescheduleAsync(transaction, id, new JobOptions { At = at }, cancellationToken);
 
-    /// <summary>Deletes a job or a dead letter. If the job is running, its worker loses it.</summary>
+    /// <summary>Deletes the jobs of an id, or a dead letter. The worker of a running one loses it.</summary>
     /// <returns>False if there is no such job.</returns>
     public Task<bool> CancelAsync(ITransaction transaction, string id, CancellationToken cancellationToken = default) =>
-        Store.ChangeAsync(transaction, id, _ => null, cancellationToken);
+        Store.ApplyAsync(transaction, id, new JobEvent.Cancel(), cancellationToken);
+
+    /// <summary>Reads the job of an id, or its dead letter. Returns null if there is none.</summary>
+    public async Task<JobInfo<T>?> GetAsync(
+        ITransactionalReader reader,
+        string id,
+        CancellationToken cancellationToken = default
+    )
+    {
+        ArgumentNullException.ThrowIfNull(id);
+        var job = await Store.Table.Jobs.GetAsync(reader, id, cancellationToken).ConfigureAwait(false);
+        return job is null ? null : new JobInfo<T>(job, reader.Serializer);
+    }
+
+    /// <summary>Returns the jobs in a state, in the order of their times.</summary>
+    public IAsyncEnumerable<JobInfo<T>> ScanAsync(
+        ITransactionalReader reader,
+        JobState state,
+        ScanOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) =>
+        Store
+            .Reader.ScanAsync(reader, state, options, cancellationToken)
+            .Select(job => new JobInfo<T>(job, reader.Serializer));
+
+    /// <summary>Keeps all workers from starting jobs. Running ones go on, and new ones can be enqueued.</summary>
+    public Task PauseAsync(ITransactionClient transactions, CancellationToken cancellationToken = default) =>
+        Store.SetPausedAsync(transactions, isPaused: true, cancellationToken);
+
+    /// <summary>Ends a pause.</summary>
+    public Task ResumeAsync(ITransactionClient transactions, CancellationToken cancellationToken = default) =>
+        Store.SetPausedAsync(transactions, isPaused: false, cancellationToken);
+
+    /// <summary>
+    /// For tests: runs one job after the other until none is waiting, without their delays. That includes retries, and
+    /// the jobs that the handler enqueues. Failures end in dead letters, as with a worker's default options.
+    /// </summary>
+    /// <param name="limit">
+    /// The number of attempts after which it stops, because a job may repeat itself for ever.
+    /// </param>
+    /// <returns>The number of attempts.</returns>
+    public async Task<int> RunAllAsync(
+        ITransactionClient transactions,
+        IJobHandler<T> handler,
+        int limit = 1000,
+        CancellationToken cancellationToken = default
+    )
+    {
+        ArgumentNullException.ThrowIfNull(handler);
+        var options = new TikvWorkerOptions { ShutdownGrace = TimeSpan.Zero };
+        var worker = new WorkerContext(transactions, Store, options, HandleAsync, NullLogger.Instance);
+        var attempts = 0;
+        while (attempts < limit)
+        {
+            var claimedAt = Stopwatch.GetTimestamp();
+            var claiming = new JobClaim(Store.Table, options.LeaseDuration, cancellationToken) { IgnoresTime = true };
+            var claim = await claiming.RunAsync(transactions, limit: 1).ConfigureAwait(false);
+            if (claim is not { UntilNext: { } pause, IsPaused: false })
+                break;
+            await Task.Delay(pause, cancellationToken).ConfigureAwait(false);
+            foreach (var job in claim.Jobs)
+                await new JobAttempt(worker, job).RunAsync(claimedAt, cancellationToken).ConfigureAwait(false);
+            attempts += claim.Jobs.Count;
+        }
+
+        return attempts;
+
+        async Task<TimeSpan?> HandleAsync(JobAttempt attempt, CancellationToken cancellation)
+        {
+            var job = new TikvJob<T>(attempt, Read(attempt.Job, transactions.Serializer));
+            await handler.HandleAsync(job, cancellation).ConfigureAwait(false);
+            return job.SnoozedFor;
+        }
+    }
 
     /// <summary>Counts the jobs in the stores, in one snapshot. The time grows with their number.</summary>
     /// <param name="limit">The number at which each count stops; null for none.</param>
@@ -98,28 +186,56 @@ public sealed class TikvQueue<T>
         ITransactionClient transactions,
         int? limit = null,
         CancellationToken cancellationToken = default
-    ) => Store.GetStatusAsync(transactions, limit, cancellationToken);
+    ) => Store.Reader.GetStatusAsync(transactions, limit, cancellationToken);
 
     /// <summary>Returns the jobs that have used up their attempts, in the order of their last failures.</summary>
     public IAsyncEnumerable<DeadLetter> ScanDeadLettersAsync(
         ITransactionalReader reader,
         ScanOptions? options = null,
         CancellationToken cancellationToken = default
-    ) => Store.ScanDeadLettersAsync(reader, options, cancellationToken);
+    ) => Store.Reader.ScanDeadLettersAsync(reader, options, cancellationToken);
 
     /// <summary>Makes all dead letters due now, with all their attempts. It uses small transactions.</summary>
-    /// <returns>Their number. A job that fails again during the call is not retried twice.</returns>
+    /// <returns>
+    /// Their number. A job that fails again during the call is not retried twice. One whose id has a waiting job stays.
+    /// </returns>
     public Task<long> RetryDeadLettersAsync(
         ITransactionClient transactions,
         CancellationToken cancellationToken = default
-    ) => Store.ChangeOverdueAsync(transactions, JobState.Dead, (job, now) => job.Reschedule(now), cancellationToken);
+    ) =>
+        Store.ChangeOverdueAsync(
+            transactions,
+            JobState.Dead,
+            (_, now) => new JobEvent.Reschedule(TimestampLayout.TimeOf(now), now),
+            cancellationToken
+        );
 
     /// <summary>Deletes all dead letters, in small transactions.</summary>
     /// <returns>Their number. Those that appear during the call remain.</returns>
     public Task<long> DiscardDeadLettersAsync(
         ITransactionClient transactions,
         CancellationToken cancellationToken = default
-    ) => Store.ChangeOverdueAsync(transactions, JobState.Dead, (_, _) => null, cancellationToken);
+    ) => Store.ChangeOverdueAsync(transactions, JobState.Dead, (_, _) => new JobEvent.Cancel(), cancellationToken);
+
+    /// <summary>Refuses a member that the class lacks: it was renamed, or is from a newer program.</summary>
+    internal static T Read(JobRecord job, ITikvSerializer serializer)
+    {
+        var strict = (serializer as JsonTikvSerializer)?.Strict ?? serializer;
+        try
+        {
+            return strict.Deserialize<T>(job.Value) ?? throw new InvalidDataException("it is null");
+        }
+        catch (Exception e)
+        {
+            throw new InvalidDataException(
+                $"job {job.Id} cannot be read as {typeof(T).Name}: {e.Message.TrimEnd('.')}. "
+                    + "If a newer program has enqueued it, upgrade this worker. If the class has changed, give a "
+                    + "renamed member [JsonPropertyName], keep a removed one with [JsonIgnore], and don't require "
+                    + "a new one",
+                e
+            );
+        }
+    }
 
     private async Task<bool> RescheduleAsync(
         ITransaction transaction,
@@ -129,37 +245,6 @@ public sealed class TikvQueue<T>
     )
     {
         var due = await QueueClock.DueAsync(transaction, time, cancellation).ConfigureAwait(false);
-        return await Store.ChangeAsync(transaction, id, job => job.Reschedule(due), cancellation).ConfigureAwait(false);
+        return await Store.RescheduleAsync(transaction, id, due, cancellation).ConfigureAwait(false);
     }
 }
-
-/// <summary>The options of one job. By default it is due at once, and has a new id.</summary>
-public sealed record JobOptions
-{
-    /// <summary>
-    /// Names the job, so that it is enqueued only once, and can be rescheduled or cancelled. The id is free again once
-    /// the job is completed or cancelled. Up to 512 characters.
-    /// </summary>
-    public string? Id { get; init; }
-
-    /// <summary>How long after the call the job is due, by the cluster's clock.</summary>
-    public TimeSpan? Delay { get; init; }
-
-    /// <summary>When the job is due, by the cluster's clock. It excludes <see cref="Delay"/>.</summary>
-    public DateTimeOffset? At { get; init; }
-}
-
-/// <summary>The numbers of a queue's jobs.</summary>
-/// <param name="Backlog">The jobs that are due, and wait for a worker.</param>
-/// <param name="OldestDue">How long the first of those has been due; null if there is none.</param>
-/// <param name="Scheduled">The jobs that are due later, including those that wait for a retry.</param>
-/// <param name="Running">The jobs that workers have claimed.</param>
-/// <param name="DeadLetters">The jobs that have used up their attempts.</param>
-public sealed record QueueStatus(long Backlog, TimeSpan? OldestDue, long Scheduled, long Running, long DeadLetters);
-
-/// <summary>A job that has used up its attempts.</summary>
-/// <param name="Id">Names it for a rescheduling or a cancellation.</param>
-/// <param name="Attempts">How often it has failed.</param>
-/// <param name="Error">The last failure, with its stack trace. Cut after 4,000 characters.</param>
-/// <param name="Value">The job as it is stored, because its class may no longer read it.</param>
-public sealed record DeadLetter(string Id, int Attempts, string Error, TikvBytes Value);

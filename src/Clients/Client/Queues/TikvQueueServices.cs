@@ -40,37 +40,53 @@ public static class TikvQueueServices
             configure?.Invoke(options);
             options.Validate();
             var client = provider.GetTikvClient(clientName);
-            var log = provider.GetRequiredService<ILoggerFactory>().CreateLogger("TiKvActors.Client.Queues");
-            return new QueueWorker(new WorkerContext(client, queue.Store, options, HandleAsync, log));
+            return new QueueWorker(
+                client,
+                new(client.Transactions, queue.Store, options, HandleAsync, LogOf(provider))
+            );
 
-            async Task HandleAsync(JobAttempt attempt, CancellationToken cancellation)
+            async Task<TimeSpan?> HandleAsync(JobAttempt attempt, CancellationToken cancellation)
             {
-                var job = new TikvJob<T>(attempt, Read<T>(attempt.Job, client.Transactions.Serializer));
+                var job = new TikvJob<T>(attempt, TikvQueue<T>.Read(attempt.Job, client.Transactions.Serializer));
                 var scope = provider.CreateAsyncScope();
                 await using var disposal = scope.ConfigureAwait(false);
                 var handler = scope.ServiceProvider.GetRequiredService<THandler>();
                 await handler.HandleAsync(job, cancellation).ConfigureAwait(false);
+                return job.SnoozedFor;
             }
         });
     }
 
-    /// <summary>Refuses a member that the class lacks: it was renamed, or is from a newer program.</summary>
-    private static T Read<T>(JobRecord job, ITikvSerializer serializer)
+    /// <summary>
+    /// Enqueues a job at each occurrence of a schedule while the application runs, once across all its instances.
+    /// Occurrences that no instance was running for, or no worker, become one job.
+    /// </summary>
+    /// <param name="name">Identifies the schedule in its queue. A job's id is this name, an @ and its time.</param>
+    /// <param name="cron">Minute, hour, day of the month, month and day of the week, or seconds and those five.</param>
+    /// <param name="zone">The time zone of the expression.</param>
+    /// <inheritdoc cref="AddTikvWorker" path="/param[@name='clientName']|/returns"/>
+    /// <exception cref="ArgumentException">The expression is invalid.</exception>
+    public static IServiceCollection AddTikvRecurringJob<T>(
+        this IServiceCollection services,
+        TikvQueue<T> queue,
+        string name,
+        string cron,
+        TimeZoneInfo zone,
+        T job,
+        string? clientName = null
+    )
+        where T : notnull
     {
-        var strict = (serializer as JsonTikvSerializer)?.Strict ?? serializer;
-        try
-        {
-            return strict.Deserialize<T>(job.Value) ?? throw new InvalidDataException("it is null");
-        }
-        catch (Exception e)
-        {
-            throw new InvalidDataException(
-                $"job {job.Id} cannot be read as {typeof(T).Name}: {e.Message.TrimEnd('.')}. "
-                    + "If a newer program has enqueued it, upgrade this worker. If the class has changed, give a "
-                    + "renamed member [JsonPropertyName], keep a removed one with [JsonIgnore], and don't require "
-                    + "a new one",
-                e
-            );
-        }
+        ArgumentNullException.ThrowIfNull(queue);
+        ArgumentException.ThrowIfNullOrWhiteSpace(name);
+        ArgumentNullException.ThrowIfNull(zone);
+        ArgumentNullException.ThrowIfNull(job);
+        var recurring = new RecurringJob<T>(queue, name, cron, zone, job);
+        return BackgroundLoops.Add(services, provider =>
+            recurring.ToLoop(provider.GetTikvClient(clientName).Transactions, LogOf(provider))
+        );
     }
+
+    private static ILogger LogOf(IServiceProvider provider) =>
+        provider.GetRequiredService<ILoggerFactory>().CreateLogger("TiKvActors.Client.Queues");
 }

@@ -196,6 +196,9 @@ internal sealed class IndexSchema(
     )
     {
         var rows = await LoadFirstAsync(reader, entries, cancellation).ConfigureAwait(false);
+        // A queue deletes such entries when it meets them.
+        if (table.OwnSerializer is not null)
+            return rows;
         foreach (var entry in entries.Take(rows.Count).Where((_, i) => rows[i] is null))
         {
             var stored = await snapshot().ConfigureAwait(false);

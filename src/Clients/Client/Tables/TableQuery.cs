@@ -167,15 +167,18 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
     }
 
     /// <summary>Returns the first entries of a range, without reading their records.</summary>
+    /// <param name="after">The key of the last entry that the caller has had; null if none.</param>
     public async Task<List<StoredEntry>> ScanEntriesAsync(
         ITransactionalReader reader,
         TupleRange range,
+        byte[]? after,
         int limit,
         CancellationToken cancellation
     )
     {
         using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
-        return await view.ScanAsync(KeysOf(view, range), new ScanOptions { Limit = limit }, cancellation)
+        var keys = after is null ? KeysOf(view, range) : ContinuationToken.RestAfter(KeysOf(view, range), after);
+        return await view.ScanAsync(keys, new ScanOptions { Limit = limit }, cancellation)
             .Select(pair => new StoredEntry(view.Index!, pair))
             .ToListAsync(cancellation)
             .ConfigureAwait(false);

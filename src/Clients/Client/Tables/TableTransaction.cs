@@ -23,6 +23,9 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
 
     public ILayeredTransaction Transaction => transaction;
 
+    /// <summary>What the layer above tables keeps in the transaction; null if nothing.</summary>
+    public object? Note { get; set; }
+
     public ulong LeaseEnd => _leases.Count == 0 ? ulong.MaxValue : _leases.Values.Min(lease => lease.End);
 
     public static TableTransaction Of(ITransaction transaction) =>
@@ -273,7 +276,7 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
         }
     }
 
-    private static TxnRetryableException DefinitionHasChanged(string table) =>
+    public static TxnRetryableException DefinitionHasChanged(string table) =>
         new($"the definition of table {table} has changed during the transaction: run it again");
 
     /// <summary>A lease that has only served queries can give way to a newer one with the same indexes.</summary>

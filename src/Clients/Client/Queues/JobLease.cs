@@ -1,0 +1,109 @@
+using System.Diagnostics;
+using TiKvActors.Protocol.Common;
+
+namespace TiKvActors.Client.Queues;
+
+/// <summary>Renews the claim of one attempt, without conflicting with its completion.</summary>
+internal sealed class JobLease(WorkerContext worker, JobRecord job)
+{
+    /// <summary>Held by whoever writes the job's record.</summary>
+    private readonly SemaphoreSlim _writing = new(1);
+
+    private volatile bool _isExtended;
+
+    /// <summary>True once the job is completed or snoozed, so that it needs no lease.</summary>
+    public bool IsReleased { get; private set; }
+
+    /// <summary>Runs the step that ends the claim. Renewals leave the record alone meanwhile.</summary>
+    /// <exception cref="InvalidOperationException">An earlier step has ended it.</exception>
+    public async Task ReleaseAsync(Func<Task> step, CancellationToken cancellation)
+    {
+        await _writing.WaitAsync(cancellation).ConfigureAwait(false);
+        try
+        {
+            if (IsReleased)
+                throw new InvalidOperationException($"job {job.Id} of queue {worker.Store.Name} is completed already");
+            await step().ConfigureAwait(false);
+            IsReleased = true;
+        }
+        finally
+        {
+            _writing.Release();
+        }
+    }
+
+    /// <summary>
+    /// Renews the lease until the token is cancelled. Returns earlier only if the worker has lost it.
+    /// </summary>
+    /// <param name="claimedAt">The <see cref="Stopwatch"/>'s time before the claim began.</param>
+    public async Task KeepAsync(long claimedAt, CancellationToken ended)
+    {
+        var options = worker.Options;
+        var renewedAt = claimedAt;
+        for (var triedAt = claimedAt; ; )
+        {
+            await Task.Delay(IsReleased ? Timeout.InfiniteTimeSpan : RestOf(options.RenewalInterval, triedAt), ended)
+                .ConfigureAwait(false);
+            triedAt = Stopwatch.GetTimestamp();
+            var renewal = RenewAsync(ended);
+            await ((Task)renewal)
+                .WaitAsync(RestOf(options.LeaseDuration, renewedAt), ended)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            var isHeld = renewal.IsCompleted ? await renewal.ConfigureAwait(false) : null;
+            if (isHeld == true)
+                renewedAt = triedAt;
+            else if (!IsReleased && (isHeld == false || Stopwatch.GetElapsedTime(renewedAt) >= options.LeaseDuration))
+                return;
+        }
+    }
+
+    /// <summary>Deletes what the renewals have left.</summary>
+    public Task CleanUpAsync() =>
+        _isExtended
+            ? worker.TryAsync(
+                $"end the lease of job {job.Id}",
+                token => worker.Store.ExtendAsync(worker.Transactions, job, lease: null, token),
+                CancellationToken.None
+            )
+            : Task.CompletedTask;
+
+    public static TimeSpan RestOf(TimeSpan time, long since) =>
+        Durations.Remaining(time, Stopwatch.GetElapsedTime(since));
+
+    /// <returns>Whether the worker still has the job; null if that is unknown.</returns>
+    private async Task<bool?> RenewAsync(CancellationToken ended)
+    {
+        var step = $"renew the lease of job {job.Id}";
+        var lease = worker.Options.LeaseDuration;
+        if (!_writing.Wait(0, CancellationToken.None))
+        {
+            _isExtended = true;
+            var isHeld = await worker
+                .TryAsync(step, token => worker.Store.ExtendAsync(worker.Transactions, job, lease, token), ended)
+                .ConfigureAwait(false);
+            // The completion may have deleted the job.
+            return isHeld == true ? true : null;
+        }
+
+        try
+        {
+            return await worker
+                .TryAsync(
+                    step,
+                    token =>
+                        worker.Store.ApplyAsync(
+                            worker.Transactions,
+                            job.Id,
+                            now => new JobEvent.Renew(job.Claim, now + lease),
+                            token
+                        ),
+                    ended
+                )
+                .ConfigureAwait(false);
+        }
+        finally
+        {
+            _writing.Release();
+        }
+    }
+}

@@ -1,0 +1,147 @@
+namespace TiKvActors.Client.Queues;
+
+/// <summary>What can happen to the record of an id.</summary>
+internal abstract record JobEvent
+{
+    public sealed record Enqueue(JobRecord Job) : JobEvent;
+
+    /// <param name="Order">The new place of a dead letter or a successor in its sequence.</param>
+    public sealed record Reschedule(DateTimeOffset Due, ulong Order) : JobEvent;
+
+    public sealed record Cancel : JobEvent;
+
+    public sealed record Start(ulong Claim, DateTimeOffset LeaseEnd) : JobEvent;
+
+    /// <summary>An earlier job of its sequence has not ended.</summary>
+    public sealed record Block : JobEvent;
+
+    /// <summary>It is the first of its sequence, and may start from a time on.</summary>
+    public sealed record Admit(DateTimeOffset From) : JobEvent;
+
+    /// <summary>The events of an attempt. They have no effect once the job has another claim.</summary>
+    public abstract record Claimed(ulong Claim) : JobEvent;
+
+    public sealed record Renew(ulong Claim, DateTimeOffset LeaseEnd) : Claimed(Claim);
+
+    public sealed record Complete(ulong Claim) : Claimed(Claim);
+
+    /// <summary>A snooze or a shutdown. The attempt doesn't count.</summary>
+    public sealed record HandBack(ulong Claim, DateTimeOffset Due) : Claimed(Claim);
+
+    /// <param name="Time">When it is retried; for the last attempt, now.</param>
+    public sealed record Fail(ulong Claim, string Error, DateTimeOffset Time, bool IsLast) : Claimed(Claim);
+}
+
+/// <param name="Job">The new record of the id; null to delete it.</param>
+/// <param name="SetAside">A dead letter that has given up the id; null if none.</param>
+internal sealed record JobChange(JobRecord? Job, JobRecord? SetAside = null);
+
+/// <summary>The states of a job. See docs/internals/queues.md.</summary>
+internal static class JobTransitions
+{
+    private const int MaxErrorLength = 4000;
+
+    /// <param name="job">Null if the id is free.</param>
+    /// <returns>Null if the event has no effect.</returns>
+    public static JobChange? Apply(JobRecord? job, JobEvent happening) =>
+        (job, happening) switch
+        {
+            (null, JobEvent.Enqueue added) => new(added.Job with { Replaces = false }),
+            (null, _) => null,
+            (_, JobEvent.Enqueue added) => Enqueue(job, added.Job),
+            (_, JobEvent.Reschedule later) => new(Reschedule(job, later)),
+            (_, JobEvent.Cancel) => new(Job: null),
+            ({ State: JobState.Waiting }, JobEvent.Start start) => new(
+                job with
+                {
+                    State = JobState.Running,
+                    Attempts = job.Attempts + 1,
+                    Claim = start.Claim,
+                    LeaseEnd = start.LeaseEnd,
+                    Order = 0,
+                }
+            ),
+            ({ State: JobState.Waiting }, JobEvent.Block) => new(job with { State = JobState.Blocked }),
+            ({ State: JobState.Waiting or JobState.Blocked }, JobEvent.Admit admit) => new(
+                Enter(job, JobState.Waiting, admit.From > job.Due ? admit.From : job.Due)
+            ),
+            ({ State: JobState.Running }, JobEvent.Claimed own) when own.Claim == job.Claim => EndOrRenew(job, own),
+            _ => null,
+        };
+
+    /// <summary>Returns a job that does the work of a running or completed one again.</summary>
+    public static JobRecord Repeat(JobRecord job, JobEvent.Reschedule later) =>
+        Restart(job, later) with
+        {
+            IdempotencyKey = $"{job.Id}@{job.Claim}",
+            Order = job.Sequence is null ? 0 : later.Order,
+            Next = null,
+            Replaces = true,
+        };
+
+    private static JobChange? Enqueue(JobRecord job, JobRecord added) =>
+        job.State switch
+        {
+            JobState.Dead => new(added with { Replaces = false }, SetAside(job)),
+            JobState.Running when job.Next is null || added.Replaces => new(job with { Next = added }),
+            _ when added.Replaces => new(added with { Replaces = false }),
+            _ => null,
+        };
+
+    private static JobRecord Reschedule(JobRecord job, JobEvent.Reschedule later) =>
+        job switch
+        {
+            { State: JobState.Running, Next: { } next } => job with { Next = next with { Due = later.Due } },
+            { State: JobState.Running } => job with { Next = Repeat(job, later) },
+            { State: JobState.Dead, Sequence: not null } => Restart(job, later) with { Order = later.Order },
+            _ => Restart(job, later),
+        };
+
+    private static JobChange EndOrRenew(JobRecord job, JobEvent.Claimed happening)
+    {
+        var next = job.Next is null ? null : job.Next with { Replaces = false };
+        if (happening is JobEvent.Fail { Error: var error })
+            job = job with { Error = error[..Math.Min(error.Length, MaxErrorLength)] };
+        return happening switch
+        {
+            JobEvent.Renew renew => new(job with { LeaseEnd = renew.LeaseEnd }),
+            JobEvent.Fail { IsLast: true } last when next is null => new(Enter(job, JobState.Dead, last.Time)),
+            JobEvent.Fail { IsLast: true } last => new(next, SetAside(Enter(job, JobState.Dead, last.Time))),
+            JobEvent.Fail retry when job.Next is not { Replaces: true } => new(
+                Enter(job, JobState.Waiting, retry.Time)
+            ),
+            JobEvent.HandBack back when job.Next is not { Replaces: true } => new(
+                Enter(job, JobState.Waiting, back.Due) with
+                {
+                    Attempts = job.Attempts - 1,
+                }
+            ),
+            _ => new(next),
+        };
+    }
+
+    private static JobRecord SetAside(JobRecord dead) =>
+        dead with
+        {
+            Id = $"{dead.Id}@{dead.IdempotencyKey}",
+            IdempotencyKey = dead.IdempotencyKey ?? dead.Id,
+            Origin = dead.Id,
+            Next = null,
+        };
+
+    private static JobRecord Restart(JobRecord job, JobEvent.Reschedule later) =>
+        Enter(job, JobState.Waiting, later.Due) with
+        {
+            Attempts = 0,
+            Error = null,
+        };
+
+    private static JobRecord Enter(JobRecord job, JobState state, DateTimeOffset due) =>
+        job with
+        {
+            State = state,
+            Due = due,
+            Claim = 0,
+            LeaseEnd = null,
+        };
+}

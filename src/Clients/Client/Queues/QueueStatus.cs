@@ -1,0 +1,80 @@
+namespace TiKvActors.Client;
+
+/// <summary>The numbers of a queue's jobs.</summary>
+/// <param name="Backlog">The jobs that are due and wait for a worker, including those whose workers have died.</param>
+/// <param name="OldestDue">How long the first of those has been due; null if there is none.</param>
+/// <param name="Scheduled">The jobs that are due later, including those that wait for a retry.</param>
+/// <param name="Running">The jobs that workers have claimed.</param>
+/// <param name="DeadLetters">The jobs that have used up their attempts.</param>
+public sealed record QueueStatus(long Backlog, TimeSpan? OldestDue, long Scheduled, long Running, long DeadLetters)
+{
+    /// <summary>The jobs that wait for the end of another one with their id, or in their sequence.</summary>
+    public long Blocked { get; init; }
+
+    /// <summary>True if workers start no jobs.</summary>
+    public bool IsPaused { get; init; }
+}
+
+/// <summary>A job that has used up its attempts.</summary>
+/// <param name="Id">
+/// Names it for a rescheduling or a cancellation. It gets a suffix if a later job takes its id.
+/// </param>
+/// <param name="Attempts">How often it has failed.</param>
+/// <param name="Error">The last failure, with its stack trace. Cut after 4,000 characters.</param>
+/// <param name="Value">The job as it is stored, because its class may no longer read it.</param>
+public sealed record DeadLetter(string Id, int Attempts, string Error, TikvBytes Value);
+
+/// <summary>The states of a job that has not ended, or is a dead letter.</summary>
+public enum JobState
+{
+    /// <summary>It starts once it is due, and a worker is free.</summary>
+    Waiting = 0,
+
+    /// <summary>A worker has claimed it.</summary>
+    Running = 1,
+
+    /// <summary>It has used up its attempts.</summary>
+    Dead = 2,
+
+    /// <summary>It waits for the end of another job with its id, or of an earlier one in its sequence.</summary>
+    Blocked = 3,
+}
+
+/// <summary>A job as it is stored.</summary>
+public sealed class JobInfo<T>
+    where T : notnull
+{
+    private readonly Queues.JobRecord _job;
+    private readonly ITikvSerializer _serializer;
+
+    internal JobInfo(Queues.JobRecord job, ITikvSerializer serializer)
+    {
+        _job = job;
+        _serializer = serializer;
+    }
+
+    /// <summary>Names it for a rescheduling or a cancellation.</summary>
+    public string Id => _job.Id;
+
+    /// <summary>What it is doing.</summary>
+    public JobState State => _job.State;
+
+    /// <summary>When it may start; for a dead letter, when it has failed.</summary>
+    public DateTimeOffset Due => _job.Due;
+
+    /// <summary>How often it has started.</summary>
+    public int Attempts => _job.Attempts;
+
+    /// <summary>Its last failure; null if none.</summary>
+    public string? Error => _job.Error;
+
+    /// <inheritdoc cref="JobOptions.Sequence"/>
+    public string? Sequence => _job.Sequence;
+
+    /// <summary>The job with the same id that starts after this one has ended; null if none.</summary>
+    public JobInfo<T>? Next => _job.Next is { } next ? new(next with { State = JobState.Blocked }, _serializer) : null;
+
+    /// <summary>Reads the object that was enqueued.</summary>
+    /// <exception cref="InvalidDataException">The class cannot read it.</exception>
+    public T GetValue() => TikvQueue<T>.Read(_job, _serializer);
+}
