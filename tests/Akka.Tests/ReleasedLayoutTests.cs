@@ -82,7 +82,7 @@ public sealed class ReleasedLayoutTests(SharedCluster shared)
         Assert.Equal(Json.Replace(" ", ""), stored);
         var entry = new TupleKey(table, "by:state", 1, job.LeaseEnd!.Value, 15, new TupleKey("a"));
         Assert.NotNull(await transactions.GetAsync(entry));
-        Assert.Equal(["Waiting", "Running", "Dead"], Enum.GetNames<JobState>());
+        Assert.Equal(["Waiting", "Running", "Dead", "Blocked"], Enum.GetNames<JobState>());
     }
 
     /// <summary>A projection that lost its offset would apply all events again.</summary>
