@@ -48,6 +48,8 @@ public sealed class TikvReadJournal
 
     internal JournalQueries Live => _live;
 
+    internal JournalQueries Current => _current;
+
     private IndexName AllEventsIndex =>
         _listsAllEvents
             ? IndexName.AllEvents

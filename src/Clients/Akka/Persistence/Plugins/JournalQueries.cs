@@ -58,6 +58,39 @@ internal sealed class JournalQueries(PluginTables store, EventAdapters adapters,
         return Math.Max(0, head - QueryOffset.Of(offset).Position);
     }
 
+    /// <summary>Returns whether an offset is that of an event in this index, and not in another one.</summary>
+    public async Task<bool> HasOffsetAsync(IndexName index, long offset, CancellationToken cancellationToken)
+    {
+        var (position, stamp) = QueryOffset.Of(offset);
+        if (position > await store.Indexes.NumberAsync(index, cancellationToken).ConfigureAwait(false))
+            return false;
+        var pointers = await store
+            .Indexes.ReadAsync(index, position - 1, position, cancellationToken)
+            .ConfigureAwait(false);
+        return pointers[0].Stamp == stamp;
+    }
+
+    /// <summary>Returns the offset of the last event that is deleted, or older than a recent time; 0 if none.</summary>
+    public async Task<long> FindOffsetBeforeAsync(
+        IndexName index,
+        DateTimeOffset time,
+        CancellationToken cancellationToken
+    )
+    {
+        var head = await store.Indexes.NumberAsync(index, cancellationToken).ConfigureAwait(false);
+        for (var position = head; position > 0; position--)
+        {
+            var pointers = await store
+                .Indexes.ReadAsync(index, position - 1, position, cancellationToken)
+                .ConfigureAwait(false);
+            var rows = await store.Events.ReadAsync([pointers[0]], cancellationToken).ConfigureAwait(false);
+            if (rows[0] is not { } row || row.Timestamp < time.UtcTicks)
+                return new QueryOffset(position, pointers[0].Stamp).Value;
+        }
+
+        return 0;
+    }
+
     public async IAsyncEnumerable<IEnumerable<EventEnvelope>> EventsOfEntityAsync(
         string id,
         long from,

@@ -5,7 +5,6 @@ using TiKvActors.Client;
 using TiKvActors.Client.Locks;
 using TiKvActors.Client.Services;
 using TiKvActors.Persistence.Plugins;
-using TiKvActors.Persistence.Rows;
 using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Persistence.Projections;
@@ -14,17 +13,17 @@ namespace TiKvActors.Persistence.Projections;
 /// Applies the events of a tag while this instance leads. After any failure it begins again with the stored state. The
 /// election only keeps the instances from doing the same work.
 /// </summary>
-/// <param name="version">Identifies the tag and the handler's code. A leader's name ends with it.</param>
 internal sealed partial class ProjectionRunner(
+    ProjectionDeclaration projection,
     ProjectionStore store,
+    ProjectionStarter starter,
     TikvElection election,
     Lazy<TikvReadJournal> journal,
-    string tag,
-    string version,
     ILogger log
 ) : IBackgroundLoop, IHealthCheck
 {
     private const int MaxBatchEvents = 128;
+    private const string DeletedRemedy = "if the read model is right without deleted events, set SkipsDeletedEvents";
 
     private static readonly TimeSpan _firstPause = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan _longestPause = TimeSpan.FromSeconds(30);
@@ -34,33 +33,39 @@ internal sealed partial class ProjectionRunner(
     /// <summary>The state that this instance has last read or written.</summary>
     private ProjectionState _state = new();
 
-    /// <summary>A handler that takes longer for one event has failed. Otherwise it could hang unnoticed.</summary>
-    public TimeSpan EventTimeout { get; set; } = TimeSpan.FromMinutes(1);
+    /// <inheritdoc cref="ProjectionStore.HandlerTimeout"/>
+    public TimeSpan EventTimeout
+    {
+        get => store.HandlerTimeout;
+        set => store.HandlerTimeout = value;
+    }
 
     public Task RunAsync(CancellationToken stopping) =>
         BackgroundLoops.RepeatAsync(
-            () => election.RunAsync((_, term) => LeadAsync(term), stopping),
-            e => LogRestart(store.Name, e.Message),
+            async () =>
+            {
+                await election.RunAsync((_, term) => LeadAsync(term), stopping).ConfigureAwait(false);
+                await PauseAsync(stopping).ConfigureAwait(false);
+            },
+            e => LogRestart(projection.Name, e.Message),
             _firstPause,
             stopping
         );
 
     public async Task RebuildAsync(CancellationToken cancellation)
     {
-        var leader = await election.GetLeaderAsync(cancellation).ConfigureAwait(false);
-        if (leader is not null && !leader.Owner.EndsWith(version, StringComparison.Ordinal))
-            throw new InvalidOperationException(
-                $"projection {store.Name} runs on {leader.Owner}, which would rebuild it with other code than this "
-                    + $"instance has {version}: wait until the deployment has replaced all instances"
-            );
-        await store.RequestRebuildAsync(cancellation).ConfigureAwait(false);
+        if (await FindRebuildRefusalAsync(cancellation).ConfigureAwait(false) is { } refusal)
+            throw new InvalidOperationException($"projection {projection.Name} {refusal}");
+        var events = await journal.Value.Live.CountAfterAsync(projection.Index, 0, cancellation).ConfigureAwait(false);
+        var request = new RebuildRequest(projection.Version, DateTimeOffset.UtcNow, events);
+        await store.RequestRebuildAsync(request, cancellation).ConfigureAwait(false);
     }
 
     public async Task<ProjectionStatus> GetStatusAsync(CancellationToken cancellation)
     {
         var state = await store.ReadAsync(cancellation).ConfigureAwait(false);
         var lag = await journal
-            .Value.Live.CountAfterAsync(IndexName.OfTag(tag), state.Offset, cancellation)
+            .Value.Live.CountAfterAsync(projection.Index, state.Offset, cancellation)
             .ConfigureAwait(false);
         return new ProjectionStatus(lag, state.Error);
     }
@@ -74,12 +79,59 @@ internal sealed partial class ProjectionRunner(
             : new HealthCheckResult(context.Registration.FailureStatus, $"stopped: {error}", exception: null, data);
     }
 
+    private async Task<string?> FindRebuildRefusalAsync(CancellationToken cancellation)
+    {
+        if (projection.Options.StartsAtEnd)
+            return "starts at the end, but a rebuild would apply all events: if it should, remove StartsAtEnd";
+        var state = await store.ReadAsync(cancellation).ConfigureAwait(false);
+        if (state.IsNew && projection.Options.PreviousName is { } previous)
+            return $"has not taken over an offset from {previous}: wait until it runs, or remove its PreviousName";
+        var leader = await election.GetLeaderAsync(cancellation).ConfigureAwait(false);
+        if (leader is not null && !leader.Owner.EndsWith(projection.Version, StringComparison.Ordinal))
+            return $"runs on {leader.Owner}, which would rebuild it with other code than this instance has "
+                + $"{projection.Version}: wait until the deployment has replaced all instances";
+        if (projection.Options.SkipsDeletedEvents)
+            return null;
+        var deleted = await journal
+            .Value.Current.EntriesOfIndexAsync(projection.Index, offset: null, cancellation)
+            .SelectMany(page => page)
+            .FirstOrDefaultAsync(entry => entry.IsDeleted, cancellation)
+            .ConfigureAwait(false);
+        return deleted is null
+            ? null
+            : $"cannot be rebuilt, because event {deleted.Pointer.SequenceNr} of {deleted.Pointer.PersistenceId} "
+                + $"was deleted: {DeletedRemedy}";
+    }
+
+    /// <summary>
+    /// Returns the version for which an unfinished rebuild is reserved, if this instance has other code and was already
+    /// running at the request; otherwise null. A later deployment continues the rebuild, since it may fix the handler.
+    /// </summary>
+    private string? FindRebuildVersion() =>
+        _state.Request is { } request
+        && request.Version != projection.Version
+        && projection.AddedAt < request.Time
+        && (_state.IsClearing || QueryOffset.Of(_state.Offset).Position < request.Events)
+            ? request.Version
+            : null;
+
+    /// <summary>Returns only to leave a rebuild to another instance.</summary>
     private async Task LeadAsync(CancellationToken term)
     {
-        LogLeading(store.Name);
+        LogLeading(projection.Name);
         while (true)
         {
             _state = await store.ReadAsync(term).ConfigureAwait(false);
+            if (FindRebuildVersion() is { } version)
+            {
+                var error = new InvalidOperationException(
+                    $"its rebuild needs an instance with {version}, not {projection.Version}: "
+                        + "start one, or call RebuildAsync again"
+                );
+                await ReportAsync(error, term).ConfigureAwait(false);
+                return;
+            }
+
             using var run = CancellationTokenSource.CreateLinkedTokenSource(term);
             Task[] tasks = [store.WaitForRebuildAsync(_state, run.Token), ProjectOrPauseAsync(run.Token)];
             var first = await Task.WhenAny(tasks).ConfigureAwait(false);
@@ -101,23 +153,47 @@ internal sealed partial class ProjectionRunner(
         }
         catch (Exception e) when (!cancellation.IsCancellationRequested)
         {
-            LogStopped(store.Name, e);
-            await store.ReportAsync(_state, e.Message, cancellation).ConfigureAwait(false);
-            await Task.Delay(_pause, cancellation).ConfigureAwait(false);
-            _pause = Durations.Min(2 * _pause, _longestPause);
+            await ReportAsync(e, cancellation).ConfigureAwait(false);
+            await PauseAsync(cancellation).ConfigureAwait(false);
         }
+    }
+
+    private Task<ProjectionState> ReportAsync(Exception error, CancellationToken cancellation)
+    {
+        LogStopped(projection.Name, error);
+        return store.ReportAsync(_state, error.Message, cancellation);
+    }
+
+    private async Task PauseAsync(CancellationToken cancellation)
+    {
+        await Task.Delay(_pause, cancellation).ConfigureAwait(false);
+        _pause = Durations.Min(2 * _pause, _longestPause);
     }
 
     private async Task ProjectAsync(CancellationToken cancellation)
     {
+        if (_state.IsNew || _state.RenamedTo is not null)
+            _state = await starter.StartAsync(_state, cancellation).ConfigureAwait(false);
         while (_state.IsClearing)
             _state = await store.HandleAsync(_state, ClearAsync, cancellation).ConfigureAwait(false);
-        var offset = Offset.Sequence(_state.Offset);
-        var pages = journal.Value.Live.EntriesOfIndexAsync(IndexName.OfTag(tag), offset, cancellation);
-        await foreach (var page in pages.ConfigureAwait(false))
+        if (_state.Error is not null)
         {
-            foreach (var batch in page.Chunk(MaxBatchEvents))
-                await ApplyAsync(batch, cancellation).ConfigureAwait(false);
+            // The error is over once the projection has caught up, even if that has taken no event.
+            await FollowAsync(journal.Value.Current).ConfigureAwait(false);
+            _state = await store.ReportAsync(_state, error: null, cancellation).ConfigureAwait(false);
+            _pause = _firstPause;
+        }
+
+        await FollowAsync(journal.Value.Live).ConfigureAwait(false);
+
+        async Task FollowAsync(JournalQueries queries)
+        {
+            var pages = queries.EntriesOfIndexAsync(projection.Index, Offset.Sequence(_state.Offset), cancellation);
+            await foreach (var page in pages.ConfigureAwait(false))
+            {
+                foreach (var batch in page.Chunk(MaxBatchEvents))
+                    await ApplyAsync(batch, cancellation).ConfigureAwait(false);
+            }
         }
 
         async Task<ProjectionState> ClearAsync(ITransaction transaction, IProjectionHandler handler)
@@ -145,7 +221,7 @@ internal sealed partial class ProjectionRunner(
             _state = await store.HandleAsync(_state, HandleAllAsync, cancellation).ConfigureAwait(false);
             _pause = _firstPause;
             if (Array.FindAll(batch, entry => entry.IsDeleted) is [{ Pointer: var first }, ..] deleted)
-                LogDeleted(store.Name, deleted.Length, first.SequenceNr, first.PersistenceId);
+                LogDeleted(projection.Name, deleted.Length, first.SequenceNr, first.PersistenceId);
         }
         catch (TimeoutException e) when (current < batch.Length)
         {
@@ -165,11 +241,10 @@ internal sealed partial class ProjectionRunner(
         {
             for (current = 0; current < batch.Length; current++)
             {
+                if (batch[current].IsDeleted && !projection.Options.SkipsDeletedEvents)
+                    throw new InvalidOperationException($"it was deleted: {DeletedRemedy}");
                 foreach (var envelope in batch[current].ReadEvents())
-                {
-                    var handling = handler.HandleAsync(transaction, envelope, cancellation);
-                    await handling.WaitAsync(EventTimeout, cancellation).ConfigureAwait(false);
-                }
+                    await handler.HandleAsync(transaction, envelope, cancellation).ConfigureAwait(false);
             }
 
             return _state with

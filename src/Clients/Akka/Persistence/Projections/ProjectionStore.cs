@@ -11,15 +11,31 @@ namespace TiKvActors.Persistence.Projections;
 /// <param name="IsClearing">True until that rebuild has deleted the read model.</param>
 /// <param name="Offset">That of the last applied event; 0 if none.</param>
 /// <param name="Error">Why the next step has failed; null if it hasn't.</param>
+/// <param name="Handler">The class that has last run; null if it is unknown.</param>
 internal sealed record ProjectionState(
     Guid Rebuild = default,
     bool IsClearing = false,
     long Offset = 0,
-    string? Error = null
+    string? Error = null,
+    string? Handler = null,
+    RebuildRequest? Request = null
 )
 {
+    /// <summary>The name that has taken the state over; null if none.</summary>
+    [JsonIgnore]
+    public string? RenamedTo { get; init; }
+
+    [JsonIgnore]
+    public bool IsNew => IsAt(new ProjectionState());
+
     public bool IsAt(ProjectionState other) => this with { Error = other.Error } == other;
 }
+
+/// <param name="Version">That of the instance that has asked for the rebuild.</param>
+/// <param name="Events">How many events the tag had then. The rebuild is finished when they are applied.</param>
+internal sealed record RebuildRequest(string Version, DateTimeOffset Time, long Events);
+
+internal sealed record StoredProjection(string Name, ProjectionState State);
 
 /// <summary>Another instance has moved the projection on, or someone has asked for a rebuild.</summary>
 internal sealed class ProjectionMovedException() : Exception("the projection is no longer where this instance was");
@@ -33,22 +49,62 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
     /// <summary>A handler has the client's isolation level, and belongs to no scope that the host has inherited.</summary>
     private static readonly TransactionOptions _handlerOptions = new() { IgnoresAmbientTransaction = true };
 
-    private readonly TupleKey _key = new("projection", name);
+    private static readonly TupleKey _prefix = new("projection");
+
+    private readonly TupleKey _key = _prefix.Append(name);
 
     /// <summary>Changes only with a rebuild, so the events don't wake its watch.</summary>
-    private readonly TupleKey _rebuildKey = new("projection", name, "rebuild");
+    private readonly TupleKey _rebuildKey = _prefix.Append(name, "rebuild");
 
-    public string Name => name;
+    public string HandlerName => handlerType.ToString();
+
+    /// <summary>A handler that takes longer for one call has failed. Otherwise it could hang unnoticed.</summary>
+    public TimeSpan HandlerTimeout { get; set; } = TimeSpan.FromMinutes(1);
 
     public Task<ProjectionState> ReadAsync(CancellationToken cancellation) =>
-        ReadAsync(client.Transactions, cancellation);
+        ReadAsync(client.Transactions, _key, cancellation);
 
-    public Task RequestRebuildAsync(CancellationToken cancellation) =>
+    /// <summary>Returns the keyspace's projections, without the names that were given up.</summary>
+    public ValueTask<List<StoredProjection>> ListAsync(CancellationToken cancellation) =>
+        client
+            .Transactions.ScanPrefixAsync(_prefix, options: null, cancellation)
+            .Where(pair => pair.Value.AsSpan().StartsWith("{\"rebuild\":"u8))
+            .Select(pair => new StoredProjection(TupleKey.FromBytes(pair.Key).Get<string>(1), Parse(pair.Value)))
+            .ToListAsync(cancellation);
+
+    /// <summary>Moves the state of another name to this one, unless that name was given up already.</summary>
+    /// <inheritdoc cref="HandleAsync" path="/exception"/>
+    public Task<ProjectionState> TakeOverAsync(
+        ProjectionState expected,
+        string previousName,
+        CancellationToken cancellation
+    ) =>
+        AdvanceAsync(
+            expected,
+            async transaction =>
+            {
+                var key = _prefix.Append(previousName);
+                var previous = await ReadAsync(transaction, key, cancellation).ConfigureAwait(false);
+                if (previous.RenamedTo is not null)
+                    return expected;
+                await transaction
+                    .PutAsync(key, Serialize(new() { RenamedTo = name }), cancellation)
+                    .ConfigureAwait(false);
+                return previous;
+            },
+            cancellation
+        );
+
+    /// <exception cref="InvalidOperationException">The name was given up.</exception>
+    public Task RequestRebuildAsync(RebuildRequest request, CancellationToken cancellation) =>
         client.Transactions.RunAsync(
             async transaction =>
             {
-                var state = new ProjectionState(Guid.NewGuid(), IsClearing: true);
-                await WriteAsync(transaction, state, cancellation).ConfigureAwait(false);
+                var old = await ReadAsync(transaction, _key, cancellation).ConfigureAwait(false);
+                if (old.RenamedTo is not null)
+                    throw new InvalidOperationException(old.Error);
+                var state = new ProjectionState(Guid.NewGuid(), IsClearing: true, Request: request);
+                await transaction.PutAsync(_key, Serialize(state), cancellation).ConfigureAwait(false);
                 await transaction.PutAsync(_rebuildKey, "", cancellation).ConfigureAwait(false);
             },
             TransactionOptions.Internal,
@@ -78,19 +134,41 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
             expected,
             async transaction =>
             {
-                // This refuses a commit by the handler, which would apply an event without its offset.
-                using var running = ReaderHandle.Open(transaction).Transaction?.StartCall();
-                var scope = services.CreateAsyncScope();
-                await using var disposal = scope.ConfigureAwait(false);
-                var handler = (IProjectionHandler)scope.ServiceProvider.GetRequiredService(handlerType);
-                return await step(transaction, handler).ConfigureAwait(false) with { Error = null };
+                var next = await CallAsync(transaction, step).ConfigureAwait(false);
+                return next with { Error = null, Handler = HandlerName };
             },
             cancellation
         );
 
+    /// <summary>Runs the handler, and discards its writes.</summary>
+    public Task<T> RunAndRollBackAsync<T>(
+        Func<ITransaction, IProjectionHandler, Task<T>> step,
+        CancellationToken cancellation
+    ) =>
+        client.Transactions.RunAsync(
+            async transaction =>
+            {
+                var result = await CallAsync(transaction, step).ConfigureAwait(false);
+                transaction.RollBack();
+                return result;
+            },
+            _handlerOptions,
+            cancellation
+        );
+
     /// <inheritdoc cref="HandleAsync" path="/exception"/>
-    public Task ReportAsync(ProjectionState expected, string error, CancellationToken cancellation) =>
+    public Task<ProjectionState> ReportAsync(ProjectionState expected, string? error, CancellationToken cancellation) =>
         AdvanceAsync(expected, _ => Task.FromResult(expected with { Error = error }), cancellation);
+
+    private async Task<T> CallAsync<T>(ITransaction transaction, Func<ITransaction, IProjectionHandler, Task<T>> step)
+    {
+        // This refuses a commit by the handler, which would apply an event without its offset.
+        using var running = ReaderHandle.Open(transaction).Transaction?.StartCall();
+        var scope = services.CreateAsyncScope();
+        await using var disposal = scope.ConfigureAwait(false);
+        var handler = (IProjectionHandler)scope.ServiceProvider.GetRequiredService(handlerType);
+        return await step(transaction, new GuardedHandler(handler, HandlerTimeout)).ConfigureAwait(false);
+    }
 
     private Task<ProjectionState> AdvanceAsync(
         ProjectionState expected,
@@ -100,12 +178,12 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
         client.Transactions.RunAsync(
             async transaction =>
             {
-                if (!expected.IsAt(await ReadAsync(transaction, cancellation).ConfigureAwait(false)))
+                if (!expected.IsAt(await ReadAsync(transaction, _key, cancellation).ConfigureAwait(false)))
                     throw new ProjectionMovedException();
                 try
                 {
                     var next = await step(transaction).ConfigureAwait(false);
-                    await WriteAsync(transaction, next, cancellation).ConfigureAwait(false);
+                    await transaction.PutAsync(_key, Serialize(next), cancellation).ConfigureAwait(false);
                     return next;
                 }
                 catch (InvalidOperationException e) when (!transaction.IsOpen)
@@ -120,17 +198,30 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
             cancellation
         );
 
-    private async Task<ProjectionState> ReadAsync(IKeyReader reader, CancellationToken cancellation) =>
-        await reader.GetAsync(_key, cancellation).ConfigureAwait(false) is { } value
-            ? JsonSerializer.Deserialize(value, ProjectionJson.Default.ProjectionState)!
+    private static async Task<ProjectionState> ReadAsync(
+        IKeyReader reader,
+        TupleKey key,
+        CancellationToken cancellation
+    ) =>
+        await reader.GetAsync(key, cancellation).ConfigureAwait(false) is { } value
+            ? Parse(value)
             : new ProjectionState();
 
-    private Task WriteAsync(ITransaction transaction, ProjectionState state, CancellationToken cancellation) =>
-        transaction.PutAsync(
-            _key,
-            JsonSerializer.SerializeToUtf8Bytes(state, ProjectionJson.Default.ProjectionState),
-            cancellation
-        );
+    private static ProjectionState Parse(byte[] value)
+    {
+        if (value is not [(byte)'"', ..])
+            return JsonSerializer.Deserialize(value, ProjectionJson.Default.ProjectionState)!;
+        var successor = JsonSerializer.Deserialize(value, ProjectionJson.Default.String);
+        var error =
+            $"the projection was renamed to {successor}: use that name, or make it the PreviousName of this one";
+        return new ProjectionState(Error: error) { RenamedTo = successor };
+    }
+
+    /// <summary>A name that was given up has only its successor, which no release can mistake for an offset.</summary>
+    private static byte[] Serialize(ProjectionState state) =>
+        state.RenamedTo is { } successor
+            ? JsonSerializer.SerializeToUtf8Bytes(successor, ProjectionJson.Default.String)
+            : JsonSerializer.SerializeToUtf8Bytes(state, ProjectionJson.Default.ProjectionState);
 }
 
 [JsonSourceGenerationOptions(JsonSerializerDefaults.Web)]

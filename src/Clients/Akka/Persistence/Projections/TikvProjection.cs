@@ -12,13 +12,14 @@ public interface IProjectionHandler
 {
     /// <summary>
     /// Applies the next event. Several events may share a transaction, which also stores the offset. If the call
-    /// throws, or takes more than a minute, the projection waits at this event, and keeps trying it.
+    /// throws, catches a <see cref="TikvException"/>, or takes more than a minute, the projection waits at this event,
+    /// and keeps trying it.
     /// </summary>
     Task HandleAsync(ITransaction transaction, EventEnvelope envelope, CancellationToken cancellationToken);
 
     /// <summary>
     /// Deletes a part of the read model, such as 500 records. A rebuild calls this in one transaction after another,
-    /// until nothing is left.
+    /// until nothing is left. A new projection may call it and roll back, to see whether the model has data.
     /// </summary>
     /// <returns>The number of deleted items; 0 if there were none.</returns>
     Task<int> ClearAsync(ITransaction transaction, CancellationToken cancellationToken);
@@ -30,7 +31,7 @@ public interface IProjectionHandler
 public sealed record ProjectionStatus(long Lag, string? Error);
 
 /// <summary>
-/// A projection that <see cref="TikvProjectionServices.AddTikvProjection"/> has added. It is a keyed service, whose key
+/// A projection that <see cref="TikvProjectionServices"/> has added. It is a keyed service, whose key
 /// is its name. Thread-safe.
 /// </summary>
 public sealed class TikvProjection
@@ -46,10 +47,12 @@ public sealed class TikvProjection
 
     /// <summary>
     /// Makes the projection clear its read model, and start again with the journal's first event. Any instance can call
-    /// this. It returns once the request is stored, and <see cref="GetStatusAsync"/> shows the progress.
+    /// this. It reads the tag's events to check that none was deleted, and returns once the request is stored.
+    /// <see cref="GetStatusAsync"/> shows the progress.
     /// </summary>
     /// <exception cref="InvalidOperationException">
-    /// The instance that runs the projection has another tag, or another build of the handler's assembly.
+    /// Nothing has changed: an event was deleted, the projection starts at the end or is being renamed, or the instance
+    /// that runs it has another tag, or another build of the handler's assembly.
     /// </exception>
     /// <exception cref="TikvException">The cluster is unavailable.</exception>
     public Task RebuildAsync(CancellationToken cancellationToken = default) => _runner.RebuildAsync(cancellationToken);

@@ -29,7 +29,9 @@ public static class TikvProjectionServices
     /// The name of the keyed client that has the read model. Null: that of <c>AddTikvClient</c> or <c>AddTikvNode</c>.
     /// </param>
     /// <returns><paramref name="services"/>.</returns>
-    /// <exception cref="InvalidOperationException">The services already have a projection with this name.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// The services already have a projection with this name, or have this one under another name.
+    /// </exception>
     public static IServiceCollection AddTikvProjection<THandler>(
         this IServiceCollection services,
         string name,
@@ -37,12 +39,32 @@ public static class TikvProjectionServices
         string? readJournalId = null,
         string? clientName = null
     )
+        where THandler : class, IProjectionHandler =>
+        services.AddTikvProjection<THandler>(name, tag, _ => { }, readJournalId, clientName);
+
+    /// <inheritdoc cref="AddTikvProjection{THandler}(IServiceCollection, string, string, string, string)"/>
+    public static IServiceCollection AddTikvProjection<THandler>(
+        this IServiceCollection services,
+        string name,
+        string tag,
+        Action<TikvProjectionOptions> configure,
+        string? readJournalId = null,
+        string? clientName = null
+    )
         where THandler : class, IProjectionHandler
     {
         ArgumentException.ThrowIfNullOrEmpty(name);
         ArgumentNullException.ThrowIfNull(tag);
-        if (services.Any(service => service.ServiceType == typeof(TikvProjection) && name.Equals(service.ServiceKey)))
-            throw new InvalidOperationException($"the services already have the projection {name}");
+        ArgumentNullException.ThrowIfNull(configure);
+        var options = new TikvProjectionOptions();
+        configure(options);
+        if (options.PreviousName == name)
+            throw new ArgumentException($"the PreviousName of {name} must be another name", nameof(configure));
+        readJournalId ??= TikvReadJournal.Identifier;
+        var projection = new ProjectionDeclaration(name, tag, typeof(THandler), readJournalId, clientName, options);
+        foreach (var other in services.Where(service => service.ServiceType == typeof(ProjectionDeclaration)))
+            projection.CheckBeside((ProjectionDeclaration)other.ImplementationInstance!);
+        services.AddSingleton(projection);
         services.TryAddScoped<THandler>();
         services.AddKeyedSingleton(name, (provider, _) => CreateRunner(provider));
         services.AddKeyedSingleton(name, (provider, _) => new TikvProjection(RunnerOf(provider)));
@@ -64,25 +86,24 @@ public static class TikvProjectionServices
             var client = provider.GetTikvClient(clientName);
             var loggers = provider.GetRequiredService<ILoggerFactory>();
             var lockOptions = provider.GetRequiredService<IOptions<TikvLockOptions>>().Value;
-            var version = $"(tag {tag}, build {typeof(THandler).Module.ModuleVersionId:N})";
             var locks = new TikvLockProvider(
                 client,
                 lockOptions with
                 {
-                    Owner = $"{lockOptions.Owner} {version}",
+                    Owner = $"{lockOptions.Owner} {projection.Version}",
                 },
                 loggers
             );
             var election = locks.CreateElection($"projection:{name}");
             // The actor system exists only once the application has started.
             var journal = new Lazy<TikvReadJournal>(() =>
-                provider
-                    .GetRequiredService<ActorSystem>()
-                    .ReadJournalFor<TikvReadJournal>(readJournalId ?? TikvReadJournal.Identifier)
+                provider.GetRequiredService<ActorSystem>().ReadJournalFor<TikvReadJournal>(readJournalId)
             );
             var store = new ProjectionStore(name, client, provider, typeof(THandler));
             var log = loggers.CreateLogger("TiKvActors.Persistence");
-            return new ProjectionRunner(store, election, journal, tag, version, log);
+            string[] declared = [.. provider.GetServices<ProjectionDeclaration>().Select(other => other.Name)];
+            var starter = new ProjectionStarter(projection, declared, store, journal);
+            return new ProjectionRunner(projection, store, starter, election, journal, log);
         }
     }
 }
