@@ -229,3 +229,22 @@ groups:
         annotations:
           summary: "Log backup task {{ $labels.task }} cannot write its log or its full backup."
           action: "`tkv backup log status` says why. Remove the cause on all PD nodes."
+
+  # Applications export these gauges, from the meter TiKvActors.Client. docs/coding/jobs.md explains them.
+  - name: tikv-queues
+    rules:
+      - alert: TikvQueueLags
+        expr: max by (db_namespace, messaging_destination_name) (tikv_queue_backlog_age_seconds) > 600
+        labels:
+          severity: warning
+        annotations:
+          summary: "A job of queue {{ $labels.messaging_destination_name }} has been due for {{ $value | humanizeDuration }}."
+          action: "`tkv queue list` says whether it is paused or has no worker. Otherwise its workers are too few, or hang."
+
+      - alert: TikvQueueHasDeadLetters
+        expr: max by (db_namespace, messaging_destination_name) (tikv_queue_dead_letters) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Queue {{ $labels.messaging_destination_name }} has {{ $value }} dead letters."
+          action: "`tkv queue jobs` shows their errors. Remove the cause, and retry or discard them."

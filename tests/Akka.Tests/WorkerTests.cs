@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using System.Diagnostics.Metrics;
 using System.Text.Json.Serialization;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
@@ -150,10 +151,10 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
     [Fact]
     public async Task Failing_and_unreadable_jobs_become_dead_letters_and_block_no_others()
     {
-        var renamed = new TikvQueue<OlderMail>(_queue.Name);
-        await Transactions.RunAsync(transaction => renamed.EnqueueAsync(transaction, new("ada"), new() { Id = "old" }));
-        var longer = new TikvQueue<LongerMail>(_queue.Name);
+        var longer = new TikvQueue<LongerMail>(_queue.Name) { ClassName = nameof(Mail) };
         await Transactions.RunAsync(transaction => longer.EnqueueAsync(transaction, new("ada", Removed: 7)));
+        var newer = new TikvQueue<NewerMail>(_queue.Name) { ClassName = nameof(Mail) };
+        await Transactions.RunAsync(t => newer.EnqueueAsync(t, new("ada", 7, "eve"), new() { Id = "new" }));
         foreach (var id in new[] { "throw", "roll back", "fine" })
             await EnqueueAsync(id);
         await StartAsync(HandleAsync, options =>
@@ -164,7 +165,7 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
 
         await StatusIsAsync(deadLetters: 3);
         var letters = await _queue.ScanDeadLettersAsync(Transactions).ToDictionaryAsync(letter => letter.Id);
-        Assert.Matches("cannot be read as Mail.*'recipient'", letters["old"].Error);
+        Assert.Matches("cannot be read as Mail.*'copy'", letters["new"].Error);
         Assert.Contains("no mail server", letters["throw"].Error);
         Assert.Contains("was rolled back", letters["roll back"].Error);
         Assert.All(letters.Values, letter => Assert.Equal(2, letter.Attempts));
@@ -300,6 +301,59 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
         async Task<HealthReportEntry> CheckAsync() => (await TestApplication.CheckHealthAsync(host)).Entries["tikv"];
     }
 
+    [Fact]
+    public async Task Program_without_a_worker_reports_its_queue_and_counts_only_committed_jobs()
+    {
+        var values = new ConcurrentDictionary<string, double>();
+        using var listener = new MeterListener();
+        listener.InstrumentPublished = (instrument, own) =>
+        {
+            if (instrument.Meter.Name == TikvClient.TelemetryName)
+                own.EnableMeasurementEvents(instrument);
+        };
+        listener.SetMeasurementEventCallback<double>((gauge, value, tags, _) => Record(gauge, tags, _ => value));
+        listener.SetMeasurementEventCallback<long>(
+            (counter, value, tags, _) => Record(counter, tags, sum => sum + value)
+        );
+        listener.Start();
+        var host = await StartAsync(_ => { });
+        var transactions = host.Services.GetRequiredService<ITikvClient>().Transactions;
+        using (var aborted = await transactions.BeginAsync())
+            await _queue.EnqueueAsync(aborted, new("never"));
+        await transactions.RunAsync(async transaction =>
+        {
+            await _queue.EnqueueAsync(transaction, new("ada"));
+            var savepoint = transaction.SetSavepoint();
+            await _queue.EnqueueAsync(transaction, new("never"));
+            transaction.RollBackTo(savepoint);
+        });
+
+        await Eventually.TrueAsync(
+            () =>
+            {
+                listener.RecordObservableInstruments();
+                return values.GetValueOrDefault("tikv.queue.backlog.age") > 0;
+            },
+            "the gauges have the job"
+        );
+        Assert.Equal(1, values["tikv.queue.backlog"]);
+        Assert.Equal(0, values["tikv.queue.dead_letters"] + values["tikv.queue.running.age"]);
+        Assert.Equal(1, values["messaging.client.sent.messages"]);
+        Assert.Equal(HealthStatus.Healthy, (await TestApplication.CheckHealthAsync(host)).Status);
+        await _queue.PauseAsync(Transactions);
+        Assert.Contains("is paused", (await TestApplication.CheckHealthAsync(host)).Entries["tikv"].Description);
+
+        void Record(
+            Instrument instrument,
+            ReadOnlySpan<KeyValuePair<string, object?>> tags,
+            Func<double, double> change
+        )
+        {
+            if (tags.ToArray().Contains(new("messaging.destination.name", _queue.Name)))
+                values[instrument.Name] = change(values.GetValueOrDefault(instrument.Name));
+        }
+    }
+
     private Task<bool> EnqueueAsync(string id) =>
         Transactions.RunAsync(transaction => _queue.EnqueueAsync(transaction, new(id), new() { Id = id }));
 
@@ -330,7 +384,7 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
 
     private sealed record LongerMail(string To, int Removed);
 
-    private sealed record OlderMail(string Recipient);
+    private sealed record NewerMail(string To, int Removed, string Copy);
 
     private sealed record Session(int Id, DateTimeOffset? Expires);
 

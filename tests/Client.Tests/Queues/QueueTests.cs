@@ -138,7 +138,8 @@ public sealed class QueueTests : TableTestBase
             await Client.RunAsync(t => value is null ? t.DeleteAsync(key) : t.PutAsync(key, value));
 
             Assert.Equal("b", Assert.Single(await ClaimAsync()).Id);
-            Assert.Equal(new(0, null, 0, 1, value is null ? 0 : 1), await _queue.GetStatusAsync(Client));
+            var status = await _queue.GetStatusAsync(Client);
+            Assert.Equal((0, 1, value is null ? 0 : 1), (status.Backlog, status.Running, status.DeadLetters));
         });
 
     [Fact]
@@ -257,9 +258,54 @@ public sealed class QueueTests : TableTestBase
         });
 
     [Fact]
+    public void Jobs_that_have_died_together_twice_start_one_at_a_time() =>
+        Time.Run(async () =>
+        {
+            await EnqueueAsync("killer");
+            await EnqueueAsync("innocent");
+            foreach (var expected in new[] { 2, 2, 1 })
+            {
+                Assert.Equal(expected, (await ClaimAsync()).Count);
+                Time.Pass(2 * _lease);
+                await _queue.Store.ChangeOverdueAsync(Client, JobState.Running, Die, default);
+            }
+
+            await EnqueueAsync("new");
+            var beside = await new JobClaim(_queue.Store.Table, _lease, default) { HasSuspect = true }.RunAsync(
+                Client,
+                9
+            );
+            Assert.Equal("new", Assert.Single(beside.Jobs).Id);
+
+            static JobEvent Die(JobRecord job, ulong now) =>
+                new JobEvent.Fail(job.Claim, JobRecord.LeaseEnded, TimestampLayout.TimeOf(now), IsLast: false);
+        });
+
+    [Fact]
+    public void Status_names_a_pause_and_a_job_that_no_worker_takes() =>
+        Time.Run(async () =>
+        {
+            await EnqueueAsync("a");
+            await ClaimAsync();
+            await EnqueueAsync("b");
+            Time.Pass(_lease / 2);
+            var status = await _queue.GetStatusAsync(Client);
+            Assert.Equal(15, status.OldestRunning!.Value.TotalSeconds, tolerance: 1);
+            Assert.Null(status.FindProblem("mail"));
+
+            Time.Pass(TimeSpan.FromMinutes(2));
+            Assert.Contains(
+                "due for 2 min (start a worker)",
+                (await _queue.GetStatusAsync(Client)).FindProblem("mail")
+            );
+            await _queue.PauseAsync(Client);
+            Assert.Contains("is paused", (await _queue.GetStatusAsync(Client)).FindProblem("mail"));
+        });
+
+    [Fact]
     public async Task Worker_that_stops_during_a_claim_awaits_it_and_hands_its_job_back()
     {
-        var cluster = new FakeCluster();
+        var cluster = new FakeCluster { Time = TimeProvider.System };
         await using var client = await cluster.ConnectAsync();
         await client.Transactions.RunAsync(transaction => _queue.EnqueueAsync(transaction, new("a")));
         using var stopping = new CancellationTokenSource();

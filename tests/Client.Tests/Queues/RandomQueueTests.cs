@@ -96,8 +96,9 @@ public sealed class RandomQueueTests
                 {
                     await step(client);
                 }
-                catch (TxnRetryableException)
+                catch (TikvException e) when (e is TxnRetryableException or LockTimeoutException)
                 {
+                    // The fake stores don't detect deadlocks.
                     _outcomes.Add("conflict");
                 }
             }

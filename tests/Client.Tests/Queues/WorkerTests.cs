@@ -16,7 +16,8 @@ public sealed class WorkerTests : IAsyncLifetime, IDisposable
 
     private ITransactionClient Transactions => _client.Transactions;
 
-    public async Task InitializeAsync() => _client = await new FakeCluster().ConnectAsync();
+    public async Task InitializeAsync() =>
+        _client = await new FakeCluster { Time = TimeProvider.System }.ConnectAsync();
 
     public async Task DisposeAsync()
     {
@@ -67,6 +68,40 @@ public sealed class WorkerTests : IAsyncLifetime, IDisposable
             job.Id is "a" or "c"
                 ? _never.Task
                 : job.CompleteAsync(_ => _never.Task, new() { Pessimistic = true }, CancellationToken.None);
+    }
+
+    [Fact]
+    public async Task Job_that_is_locked_cancelled_or_followed_holds_up_no_completion_of_another()
+    {
+        string[] ids = ["locked", "cancelled", "followed", "a", "b"];
+        foreach (var id in ids)
+            await EnqueueAsync(id);
+        Start(new() { Concurrency = ids.Length }, (_, _) => _never.Task);
+        await Eventually.TrueAsync(() => _started.Count == ids.Length, "all jobs have started");
+        await EnqueueAsync("followed");
+        await Transactions.RunAsync(t => _queue.CancelAsync(t, "cancelled"));
+        await using var slow = await Transactions.BeginAsync(new() { Pessimistic = true });
+        await _queue.CancelAsync(slow, "locked");
+
+        _never.SetResult();
+
+        await UntilRemainAsync("locked");
+        slow.RollBack();
+        await UntilRemainAsync();
+        Assert.Equal(ids.Append("followed").Order(), _started.Order());
+
+        Task UntilRemainAsync(params string[] expected)
+        {
+            List<JobRecord> jobs = [];
+            return Eventually.TrueAsync(
+                async () =>
+                {
+                    jobs = await _queue.Store.Table.Jobs.ScanAsync(Transactions).ToListAsync();
+                    return jobs.Select(job => job.Id).SequenceEqual(expected);
+                },
+                () => $"only [{string.Join(", ", expected)}] remain, but there are {string.Join(", ", jobs)}"
+            );
+        }
     }
 
     [Fact]

@@ -10,6 +10,9 @@ namespace TiKvActors.Repository.Tests.Metrics;
 [Collection(nameof(SharedPlayground))]
 public partial class MetricNameTests(SharedPlayground cluster)
 {
+    /// <summary>Begins the gauges of queues, which no node has.</summary>
+    private const string OfApplications = "tikv_queue_";
+
     /// <summary>The labels that Prometheus adds.</summary>
     private static readonly string[] _targetLabels = ["instance", "job"];
 
@@ -37,7 +40,7 @@ public partial class MetricNameTests(SharedPlayground cluster)
         MetricsPage.Create(scrape).Check();
         var variable = DeployFiles.Dashboard["templating"]!["list"]!.AsArray().Single(v => $"{v!["name"]}" == "node")!;
         var queries = DeployFiles
-            .PanelQueries.Concat(DeployFiles.Alerts)
+            .PanelQueries.Concat(DeployFiles.Alerts.Where(alert => !alert.Expression.Contains(OfApplications)))
             .Append(new("node", $"{variable["query"]}", ""));
         Assert.Empty(
             queries.SelectMany(query => Mistakes(query, scrape).Select(mistake => $"{query.Owner}: {mistake}"))

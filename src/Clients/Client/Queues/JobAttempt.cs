@@ -100,26 +100,24 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
             return;
         // A handler that has caught one of these has not done its work.
         _completionFailure?.Throw();
-        if (snooze is { } delay)
-        {
-            await _lease.ReleaseAsync(() => SnoozeAsync(delay), _abandoned.Token).ConfigureAwait(false);
-            return;
-        }
-
-        _interrupted.Token.ThrowIfCancellationRequested();
-        await CompleteAsync(_ => Task.CompletedTask, TransactionOptions.Internal, CancellationToken.None)
-            .ConfigureAwait(false);
+        if (snooze is null)
+            _interrupted.Token.ThrowIfCancellationRequested();
+        await _lease.ReleaseAsync(() => EndAsync(snooze), _abandoned.Token).ConfigureAwait(false);
     }
 
-    private async Task SnoozeAsync(TimeSpan delay)
+    /// <summary>Completes or snoozes the job of a handler that has returned.</summary>
+    private async Task EndAsync(TimeSpan? snooze)
     {
-        var snoozing = worker.Store.ApplyAsync(
+        if (snooze is null && await worker.Completer.TryCompleteAsync(job).ConfigureAwait(false))
+            return;
+        var ending = worker.Store.ApplyAsync(
             worker.Transactions,
             job.Id,
-            now => new JobEvent.HandBack(job.Claim, now + delay),
+            now =>
+                snooze is { } delay ? new JobEvent.HandBack(job.Claim, now + delay) : new JobEvent.Complete(job.Claim),
             _abandoned.Token
         );
-        if (!await snoozing.ConfigureAwait(false))
+        if (!await ending.ConfigureAwait(false))
             throw Lost();
     }
 

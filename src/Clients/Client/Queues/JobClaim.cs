@@ -15,6 +15,8 @@ internal sealed class JobClaim(QueueTable table, TimeSpan lease, CancellationTok
     /// <summary>Neither the end of a lock nor that of a pause wakes a worker.</summary>
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(250);
 
+    private static readonly TimeSpan _suspectDelay = TimeSpan.FromSeconds(1);
+
     private readonly JobSequences _sequences = new(table);
     private readonly List<JobRecord> _changed = [];
     private readonly List<JobRecord> _started = [];
@@ -22,9 +24,20 @@ internal sealed class JobClaim(QueueTable table, TimeSpan lease, CancellationTok
     /// <summary>True to start jobs before their times.</summary>
     public bool IgnoresTime { get; init; }
 
+    /// <summary>
+    /// True once the worker has a job that <see cref="JobRecord.IsSuspect"/>. Others must wait, or the jobs that have
+    /// died together would do so again and again, until all of them are dead letters.
+    /// </summary>
+    public bool HasSuspect { get; set; }
+
     /// <exception cref="TxnRetryableException">Another transaction has changed one of the sequences.</exception>
+    /// <exception cref="TableDefinitionException">The queue has another class.</exception>
     public async Task<ClaimResult> RunAsync(ITransactionClient transactions, int limit)
     {
+        var catalog = TableCatalog.Of(transactions);
+        if (await table.FindAsync(catalog, cancellation).ConfigureAwait(false) is not { } definition)
+            return new ClaimResult([]);
+        await table.Class!.CheckAsync(catalog, definition, cancellation).ConfigureAwait(false);
         if (await transactions.GetAsync(table.Paused, cancellation).ConfigureAwait(false) is not null)
             return new ClaimResult([], _pollInterval, IsPaused: true);
         await using var transaction = await transactions
@@ -114,8 +127,10 @@ internal sealed class JobClaim(QueueTable table, TimeSpan lease, CancellationTok
                 JobEvent decision =
                     job.Sequence is not null && turn.First != job.Id ? new JobEvent.Block()
                     : turn.From > now && !IgnoresTime ? new JobEvent.Admit(turn.From)
+                    : job.IsSuspect && HasSuspect ? new JobEvent.Admit(now + _suspectDelay)
                     : start;
                 changed.Add(JobTransitions.Apply(job, decision)!.Job!);
+                HasSuspect |= decision == start && job.IsSuspect;
                 if (decision == start && job.Sequence is not null)
                     await _sequences.NoteStartAsync(transaction, job, now, cancellation).ConfigureAwait(false);
             }

@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using TiKvActors.Client.Tables;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Client.Queues;
 
@@ -14,6 +15,9 @@ internal sealed record JobRecord(
     [property: JsonConverter(typeof(JobRecord.ValueConverter))] byte[] Value
 )
 {
+    /// <summary>The <see cref="Error"/> of a job whose worker has stopped renewing it.</summary>
+    public const string LeaseEnded = "the lease has ended: the worker has died, or has lost its connection";
+
     /// <summary>Stores the same JSON in every program, so that tools can read it.</summary>
     public static ITikvSerializer Serializer { get; } = new RecordSerializer();
 
@@ -57,12 +61,25 @@ internal sealed record JobRecord(
     /// <inheritdoc cref="JobOptions.Interval"/>
     public TimeSpan Interval { get; init; }
 
+    /// <summary>When a running job has started; otherwise its <see cref="Due"/>.</summary>
+    internal DateTimeOffset Time => State == JobState.Running ? TimestampLayout.TimeOf(Claim) : Due;
+
+    /// <summary>The first line of the <see cref="Error"/>, which has an exception's type and message.</summary>
+    internal string ErrorSummary => (Error ?? "").Split('\n', 2)[0].TrimEnd();
+
+    /// <summary>True if it may kill its workers: it has failed twice, the last time with its process.</summary>
+    internal bool IsSuspect => Error == LeaseEnded && Attempts - (State == JobState.Running ? 1 : 0) >= 2;
+
     /// <summary>True if it has members that 1.0.0-rc.2 would lose.</summary>
     internal bool NeedsFormat2 => Next is not null || Origin is not null || Sequence is not null;
 
     /// <summary>The places of the job and its successor in their sequences.</summary>
     internal (string Sequence, ulong Order)[] Places =>
         Sequence is null || State == JobState.Dead ? Next?.Places ?? [] : [(Sequence, Order), .. Next?.Places ?? []];
+
+    /// <summary>Returns its <see cref="Time"/> on the wall clock, in Unix milliseconds.</summary>
+    public long TimeOn(Timeline? timeline) =>
+        (timeline ?? new()).TimeOf(Timeline.FirstTimestampOf(Time.ToUnixTimeMilliseconds()));
 
     /// <summary>Embeds a JSON object as it is, and any other value in Base64.</summary>
     internal sealed class ValueConverter : JsonConverter<byte[]>

@@ -6,6 +6,16 @@ namespace TiKvActors.Client.Queues;
 /// <summary>Counts and lists the jobs of a queue, without their class.</summary>
 internal sealed class QueueReader(QueueTable table)
 {
+    /// <summary>The number at which the counts of tools and gauges stop.</summary>
+    public const int MaxCountedJobs = 100_000;
+
+    /// <summary>Only a record has its start. Long attempts come first, because their leases end earlier.</summary>
+    private static readonly ScanOptions _firstRunning = new() { Limit = 256 };
+
+    /// <inheritdoc cref="QueueStatus.FindProblem"/>
+    public async Task<string?> FindProblemAsync(ITransactionClient transactions, CancellationToken cancellation) =>
+        (await GetStatusAsync(transactions, limit: 1, cancellation).ConfigureAwait(false)).FindProblem(table.Name);
+
     /// <inheritdoc cref="TikvQueue{T}.GetStatusAsync"/>
     public async Task<QueueStatus> GetStatusAsync(
         ITransactionClient transactions,
@@ -28,6 +38,11 @@ internal sealed class QueueReader(QueueTable table)
             );
         }
 
+        var firstStart = await table
+            .ByState.ScanAsync(snapshot, QueueTable.After(JobState.Running, now), _firstRunning, cancellation)
+            .Select(job => (DateTimeOffset?)job.Time)
+            .MinAsync(cancellationToken: cancellation)
+            .ConfigureAwait(false);
         return new QueueStatus(
             Backlog: Math.Min(backlog, limit ?? long.MaxValue),
             OldestDue: oldest.Count > 0 ? now - oldest.Min(QueueTable.TimeOf) : null,
@@ -37,6 +52,7 @@ internal sealed class QueueReader(QueueTable table)
         )
         {
             Blocked = await CountAsync(QueueTable.All(JobState.Blocked)).ConfigureAwait(false),
+            OldestRunning = now - firstStart,
             IsPaused = await snapshot.GetAsync(table.Paused, cancellation).ConfigureAwait(false) is not null,
         };
 
@@ -52,7 +68,23 @@ internal sealed class QueueReader(QueueTable table)
     ) =>
         table
             .ByState.ScanAsync(reader, QueueTable.All(state), options, cancellation)
-            .Select(job => job.State == state ? job : job.Next! with { State = JobState.Blocked });
+            .Select(job => InState(job, state));
+
+    /// <summary>Returns a page of the jobs in a state. Dead letters begin with the newest.</summary>
+    public async Task<Page<JobRecord>> PageAsync(
+        ITransactionalReader reader,
+        JobState state,
+        string? token,
+        int limit,
+        CancellationToken cancellation
+    )
+    {
+        var options = new ScanOptions { Limit = limit, Reverse = state == JobState.Dead };
+        var page = await table
+            .ByState.PageAsync(reader, QueueTable.All(state), token, options, cancellation)
+            .ConfigureAwait(false);
+        return new([.. page.Items.Select(job => InState(job, state))], page.ContinuationToken);
+    }
 
     /// <inheritdoc cref="TikvQueue{T}.ScanDeadLettersAsync"/>
     public IAsyncEnumerable<DeadLetter> ScanDeadLettersAsync(
@@ -62,4 +94,8 @@ internal sealed class QueueReader(QueueTable table)
     ) =>
         ScanAsync(reader, JobState.Dead, options, cancellation)
             .Select(job => new DeadLetter(job.Id, job.Attempts, job.Error ?? "", job.Value));
+
+    /// <summary>A running job's record also has the entry of its successor.</summary>
+    private static JobRecord InState(JobRecord job, JobState state) =>
+        job.State == state ? job : job.Next! with { State = JobState.Blocked };
 }

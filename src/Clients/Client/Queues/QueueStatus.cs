@@ -8,11 +8,34 @@ namespace TiKvActors.Client;
 /// <param name="DeadLetters">The jobs that have used up their attempts.</param>
 public sealed record QueueStatus(long Backlog, TimeSpan? OldestDue, long Scheduled, long Running, long DeadLetters)
 {
+    private static readonly TimeSpan _longestHealthyWait = TimeSpan.FromMinutes(1);
+
+    /// <summary>How long the oldest running attempt has taken so far; null if there is none.</summary>
+    public TimeSpan? OldestRunning { get; init; }
+
     /// <summary>The jobs that wait for the end of another one with their id, or in their sequence.</summary>
     public long Blocked { get; init; }
 
     /// <summary>True if workers start no jobs.</summary>
     public bool IsPaused { get; init; }
+
+    /// <summary>Returns why the queue needs attention, and what to do; null if it needs none.</summary>
+    internal string? FindProblem(string queue)
+    {
+        var problems = new List<string>();
+        if (IsPaused)
+            problems.Add("is paused (resume it)");
+        else if (OldestDue is { } age && age > _longestHealthyWait)
+            problems.Add(
+                $"has a job that has been due for {(long)age.TotalMinutes} min "
+                    + (Running == 0 ? "(start a worker)" : "(its workers are too few, or hang)")
+            );
+        if (DeadLetters > 0)
+            problems.Add("has dead letters (retry or discard them)");
+        return problems.Count == 0
+            ? null
+            : $"queue {Tables.StoredTable.Escape(queue)} {string.Join(", and ", problems)}";
+    }
 }
 
 /// <summary>A job that has used up its attempts.</summary>
@@ -45,12 +68,12 @@ public sealed class JobInfo<T>
     where T : notnull
 {
     private readonly Queues.JobRecord _job;
-    private readonly ITikvSerializer _serializer;
+    private readonly Func<Queues.JobRecord, T> _read;
 
-    internal JobInfo(Queues.JobRecord job, ITikvSerializer serializer)
+    internal JobInfo(Queues.JobRecord job, Func<Queues.JobRecord, T> read)
     {
         _job = job;
-        _serializer = serializer;
+        _read = read;
     }
 
     /// <summary>Names it for a rescheduling or a cancellation.</summary>
@@ -72,9 +95,9 @@ public sealed class JobInfo<T>
     public string? Sequence => _job.Sequence;
 
     /// <summary>The job with the same id that starts after this one has ended; null if none.</summary>
-    public JobInfo<T>? Next => _job.Next is { } next ? new(next with { State = JobState.Blocked }, _serializer) : null;
+    public JobInfo<T>? Next => _job.Next is { } next ? new(next with { State = JobState.Blocked }, _read) : null;
 
     /// <summary>Reads the object that was enqueued.</summary>
     /// <exception cref="InvalidDataException">The class cannot read it.</exception>
-    public T GetValue() => TikvQueue<T>.Read(_job, _serializer);
+    public T GetValue() => _read(_job);
 }

@@ -11,26 +11,22 @@ internal sealed class QueueStore
 {
     private readonly JobSequences _sequences;
 
-    public QueueStore(string name)
+    /// <param name="jobClass">Null for a tool, which neither enqueues nor runs jobs.</param>
+    public QueueStore(string name, JobClass? jobClass = null)
     {
-        Name = TableSchema.CheckName(name);
-        Table = new QueueTable(name);
+        Table = new QueueTable(TableSchema.CheckName(name), jobClass);
         _sequences = new JobSequences(Table);
     }
 
     public static TransactionOptions Pessimistic { get; } = TransactionOptions.Internal with { Pessimistic = true };
 
-    public string Name { get; }
+    public string Name => Table.Name;
 
     public QueueTable Table { get; }
 
     public QueueReader Reader => new(Table);
 
-    /// <returns>Null if the table is not that of a queue.</returns>
-    public static QueueStore? OfTable(string table) =>
-        table.Split(QueueTable.Prefix, 2) is ["", var name] && !string.IsNullOrWhiteSpace(name) && !name.Contains('.')
-            ? new QueueStore(name)
-            : null;
+    public static bool IsName(string name) => !string.IsNullOrWhiteSpace(name) && !name.Contains('.');
 
     /// <returns>False if a job with its id is waiting, and stays.</returns>
     public async Task<bool> AddAsync(ITransaction transaction, JobRecord job, CancellationToken cancellation)
@@ -80,22 +76,6 @@ internal sealed class QueueStore
         DateTimeOffset due,
         CancellationToken cancellation
     ) => ApplyAsync(transaction, id, () => new JobEvent.Reschedule(due, transaction.ReadTimestamp), cancellation);
-
-    /// <summary>Pauses the queue, or resumes it.</summary>
-    public Task SetPausedAsync(ITransactionClient transactions, bool isPaused, CancellationToken cancellation) =>
-        TableCatalog
-            .Of(transactions)
-            .RunAsync(
-                async transaction =>
-                {
-                    await Table.OpenAsync(transaction, needsFormat2: isPaused, cancellation).ConfigureAwait(false);
-                    var writing = isPaused
-                        ? transaction.PutAsync(Table.Paused, "", cancellation)
-                        : transaction.DeleteAsync(Table.Paused, cancellation);
-                    await writing.ConfigureAwait(false);
-                },
-                cancellation
-            );
 
     /// <summary>
     /// Extends a lease without writing the job, because its completion is running and would conflict with that.
@@ -171,44 +151,44 @@ internal sealed class QueueStore
 
         async Task<List<JobRecord>> ChangeAsync(ITransaction transaction, List<StoredEntry> entries)
         {
+            // A lock of an extended job would make its completion conflict.
+            var overdue = new List<StoredEntry>();
+            foreach (var entry in entries)
+            {
+                if (state != JobState.Running || !await IsExtendedAsync(transaction, entry).ConfigureAwait(false))
+                    overdue.Add(entry);
+            }
+
             var changed = new List<JobRecord>();
             foreach (
-                var job in await Table.LockAvailableAsync(transaction, entries, cancellation).ConfigureAwait(false)
+                var job in await Table.LockAvailableAsync(transaction, overdue, cancellation).ConfigureAwait(false)
             )
             {
-                var isExtended =
-                    state == JobState.Running
-                    && await IsExtendedAsync(transaction, job, now, cancellation).ConfigureAwait(false);
-                if (
-                    !isExtended
-                    && await ApplyAsync(transaction, job.Id, decide(job, start), cancellation).ConfigureAwait(false)
-                )
+                if (await ApplyAsync(transaction, job.Id, decide(job, start), cancellation).ConfigureAwait(false))
                     changed.Add(job);
             }
 
             return changed;
         }
+
+        // It also deletes the extensions that have ended.
+        async Task<bool> IsExtendedAsync(ITransaction transaction, StoredEntry entry)
+        {
+            var prefix = Table.KeyOf("lease", entry.Owner.Get<string>(0));
+            await foreach (
+                var (key, end) in transactions.ScanPrefixAsync(prefix, null, cancellation).ConfigureAwait(false)
+            )
+            {
+                if (TupleKey.FromBytes(end).Get<DateTimeOffset>(0) > now)
+                    return true;
+                await transaction.DeleteAsync(key, cancellation).ConfigureAwait(false);
+            }
+
+            return false;
+        }
     }
 
     private TupleKey ExtensionOf(JobRecord job) => Table.KeyOf("lease", job.Id, job.Claim);
-
-    /// <summary>Returns whether an extension of the lease lasts beyond a time, and otherwise deletes it.</summary>
-    private async Task<bool> IsExtendedAsync(
-        ITransaction transaction,
-        JobRecord job,
-        DateTimeOffset now,
-        CancellationToken cancellation
-    )
-    {
-        if (
-            await transaction.LockAsync(ExtensionOf(job), wait: null, cancellation).ConfigureAwait(false) is not { } end
-        )
-            return false;
-        if (TupleKey.FromBytes(end).Get<DateTimeOffset>(0) > now)
-            return true;
-        await transaction.DeleteAsync(ExtensionOf(job), cancellation).ConfigureAwait(false);
-        return false;
-    }
 
     /// <param name="decide">Runs once the transaction has a snapshot.</param>
     private async Task<bool> ApplyAsync(

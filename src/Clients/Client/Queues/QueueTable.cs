@@ -10,15 +10,20 @@ internal sealed class QueueTable
     /// <summary>Each job has three keys, and a commit in one phase can have 128 by default.</summary>
     public const int MaxBatchJobs = 42;
 
-    private const int MaxBatchBytes = 1 << 20;
-
-    public QueueTable(string name)
+    public QueueTable(string name, JobClass? jobClass)
     {
+        Name = name;
+        Class = jobClass;
         Jobs = new(Prefix + name, job => job.Id) { OwnSerializer = JobRecord.Serializer };
         ByState = Jobs.MultiIndex("state", StatesOf);
         // Its version raises the table's format, so it also keeps out programs that would lose a job's newer members.
         BySequence = Jobs.MultiIndex("sequence", job => job.Places).Version(2).Pending();
     }
+
+    public string Name { get; }
+
+    /// <summary>Null for a tool, which neither enqueues nor runs jobs.</summary>
+    public JobClass? Class { get; }
 
     public TikvTable<JobRecord, string> Jobs { get; }
 
@@ -44,7 +49,7 @@ internal sealed class QueueTable
     {
         var batch = new List<StoredEntry>();
         var bytes = 0;
-        foreach (var entry in entries.TakeWhile(_ => bytes < MaxBatchBytes))
+        foreach (var entry in entries.TakeWhile(_ => bytes < TableJob.MaxBatchBytes))
         {
             batch.Add(entry);
             bytes += entry.Value.Get<int>(2);
@@ -56,26 +61,40 @@ internal sealed class QueueTable
     /// <summary>Returns a key beside the records. Call <see cref="OpenAsync"/> before writing it.</summary>
     public TupleKey KeyOf(params TuplePart?[] parts) => TableKeys.DefinitionOf(Jobs.Name).Append(parts);
 
-    /// <summary>Makes the transaction a writer of the table, which it creates if need be.</summary>
+    /// <summary>Returns a recent definition; null if the queue doesn't exist.</summary>
+    public async ValueTask<DefinitionLease?> FindAsync(TableCatalog catalog, CancellationToken cancellation) =>
+        catalog.FindRecent(Jobs.Name) ?? await catalog.ReadLatestAsync(Jobs.Name, cancellation).ConfigureAwait(false);
+
+    /// <summary>Returns a recent definition, and creates the queue if need be.</summary>
     /// <param name="needsFormat2">True to shut out older programs first, which takes one lease.</param>
+    public async ValueTask<DefinitionLease> CreateAsync(
+        TableCatalog catalog,
+        bool needsFormat2,
+        CancellationToken cancellation
+    )
+    {
+        var index = BySequence.Schema;
+        if (needsFormat2 && catalog.FindRecent(Jobs.Name)?.Definition.FindComplete(index.Name) is null)
+        {
+            await catalog.EditAsync(editor => editor.Tables.AddEmptyAsync(index), cancellation).ConfigureAwait(false);
+            await catalog.ReadLatestAsync(Jobs.Name, cancellation).ConfigureAwait(false);
+        }
+
+        return await catalog.OpenAsync(Jobs.Schema, cancellation).ConfigureAwait(false);
+    }
+
+    /// <summary>Makes the transaction a writer of the table, which it creates if need be.</summary>
+    /// <inheritdoc cref="CreateAsync" path="/param"/>
     public async Task OpenAsync(ITransaction transaction, bool needsFormat2, CancellationToken cancellation)
     {
         var tables = TableTransaction.Of(transaction);
-        var index = BySequence.Schema;
-        if (needsFormat2 && tables.Catalog.FindRecent(Jobs.Name)?.Definition.FindComplete(index.Name) is null)
-        {
-            await tables
-                .Catalog.EditAsync(editor => editor.Tables.AddEmptyAsync(index), cancellation)
-                .ConfigureAwait(false);
-            await tables.Catalog.ReadLatestAsync(Jobs.Name, cancellation).ConfigureAwait(false);
-        }
-
+        await CreateAsync(tables.Catalog, needsFormat2, cancellation).ConfigureAwait(false);
         await tables.WriteAsync(CheckAsync, cancellation).ConfigureAwait(false);
 
         async Task CheckAsync(WritePlan plan)
         {
             var rules = await tables.OpenAsync(Jobs.Schema, isDeletion: false, cancellation).ConfigureAwait(false);
-            if (needsFormat2 && rules.Indexes.FindReady(index) is null)
+            if (needsFormat2 && rules.Indexes.FindReady(BySequence.Schema) is null)
                 throw tables.Transaction.Fail(TableTransaction.DefinitionHasChanged(Jobs.Name));
         }
     }

@@ -11,10 +11,15 @@ namespace TiKvActors.Client.Queues;
 /// </summary>
 internal static partial class QueueTelemetry
 {
+    private static readonly Counter<long> _sent = NewCounter(
+        "messaging.client.sent.messages",
+        "The jobs whose enqueuing has committed."
+    );
+
     private static readonly Operation _send = new(
         "send",
         ActivityKind.Producer,
-        NewCounter("messaging.client.sent.messages", "The calls that enqueue a job, whether or not they commit."),
+        Calls: null,
         NewHistogram("messaging.client.operation.duration", "The duration of the calls that enqueue a job.")
     );
 
@@ -24,6 +29,10 @@ internal static partial class QueueTelemetry
         NewCounter("messaging.client.consumed.messages", "The attempts of jobs."),
         NewHistogram("messaging.process.duration", "The duration of the attempts of jobs, with their completion.")
     );
+
+    public static bool CountsSent => _sent.Enabled;
+
+    public static void CountSent(string queue) => _sent.Add(1, TagsOf(_send, queue));
 
     public static async Task<bool> SendAsync(string queue, Func<Task<bool>> send)
     {
@@ -74,15 +83,18 @@ internal static partial class QueueTelemetry
             }
         );
 
-    private static async Task RecordAsync(Operation operation, string queue, ActivityLink[]? links, Func<Task> call)
-    {
-        var tags = new TagList
+    private static TagList TagsOf(Operation operation, string queue) =>
+        new()
         {
             { "messaging.system", "tikv" },
             { "messaging.operation.name", operation.Name },
             { "messaging.operation.type", operation.Name },
             { "messaging.destination.name", queue },
         };
+
+    private static async Task RecordAsync(Operation operation, string queue, ActivityLink[]? links, Func<Task> call)
+    {
+        var tags = TagsOf(operation, queue);
         var source = ClientTelemetry.Source;
         using var span = source.HasListeners()
             ? source.StartActivity(operation.Kind, tags: tags, links: links, name: $"{operation.Name} {queue}")
@@ -100,10 +112,10 @@ internal static partial class QueueTelemetry
         }
         finally
         {
-            operation.Messages.Add(1, tags);
+            operation.Calls?.Add(1, tags);
             operation.Duration.Record(Stopwatch.GetElapsedTime(start).TotalSeconds, tags);
         }
     }
 
-    private sealed record Operation(string Name, ActivityKind Kind, Counter<long> Messages, Histogram<double> Duration);
+    private sealed record Operation(string Name, ActivityKind Kind, Counter<long>? Calls, Histogram<double> Duration);
 }

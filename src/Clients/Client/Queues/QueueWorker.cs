@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using TiKvActors.Client.Services;
+using TiKvActors.Client.Tables;
 using TiKvActors.Client.Watches;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Common;
@@ -10,8 +11,6 @@ namespace TiKvActors.Client.Queues;
 /// <summary>Claims a queue's jobs for its free slots, and fails those whose workers have died.</summary>
 internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IBackgroundLoop
 {
-    private const string LeaseEnded = "the lease has ended: the worker has died, or has lost its connection";
-
     /// <summary>How often a worker with free slots looks for jobs, at most. Without a watch, it polls so.</summary>
     private static readonly TimeSpan _shortestPause = TimeSpan.FromMilliseconds(25);
 
@@ -26,8 +25,12 @@ internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IB
     /// <summary>The number of handlers that run on after their attempts.</summary>
     private int _abandoned;
 
+    /// <summary>The attempt of the last job that may kill the process.</summary>
+    private Task _suspect = Task.CompletedTask;
+
     public async Task RunAsync(CancellationToken stopping)
     {
+        QueueMonitor.Of(TableCatalog.Of(worker.Transactions)).Add(worker.Store.Table);
         var waiting = worker.Store.Table.ByState.Schema.KeysOf(QueueTable.All(JobState.Waiting), partition: []);
         using var changes = new ChangeSignal(client, waiting, TimeProvider.System);
         await Task.WhenAll(
@@ -55,9 +58,11 @@ internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IB
         ClaimResult claim;
         try
         {
-            claim = await new JobClaim(worker.Store.Table, worker.Options.LeaseDuration, stopping)
-                .RunAsync(worker.Transactions, _freeSlots.CurrentCount)
-                .ConfigureAwait(false);
+            var claiming = new JobClaim(worker.Store.Table, worker.Options.LeaseDuration, stopping)
+            {
+                HasSuspect = !_suspect.IsCompleted,
+            };
+            claim = await claiming.RunAsync(worker.Transactions, _freeSlots.CurrentCount).ConfigureAwait(false);
         }
         catch (TxnRetryableException)
         {
@@ -79,6 +84,8 @@ internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IB
         var attempt = new JobAttempt(worker, job);
         var running = attempt.RunAsync(claimedAt, stopping);
         _attempts[running] = true;
+        if (job.IsSuspect)
+            _suspect = running;
         await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _attempts.TryRemove(running, out _);
         if (running.Exception is { } error)
@@ -110,8 +117,9 @@ internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IB
             .ConfigureAwait(false);
         await Task.Delay(worker.Options.RenewalInterval, stopping).ConfigureAwait(false);
 
-        JobEvent Fail(JobRecord job, ulong now) => worker.FailureOf(job, LeaseEnded, TimestampLayout.TimeOf(now));
+        JobEvent Fail(JobRecord job, ulong now) =>
+            worker.FailureOf(job, JobRecord.LeaseEnded, TimestampLayout.TimeOf(now));
 
-        void Report(JobRecord job) => worker.LogFailure(job, new TimeoutException(LeaseEnded));
+        void Report(JobRecord job) => worker.LogFailure(job, new TimeoutException(JobRecord.LeaseEnded));
     }
 }

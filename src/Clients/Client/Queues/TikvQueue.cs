@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using Microsoft.Extensions.Logging.Abstractions;
 using TiKvActors.Client.Queues;
-using TiKvActors.Protocol;
+using TiKvActors.Client.Tables;
 
 namespace TiKvActors.Client;
 
@@ -19,14 +19,52 @@ public sealed class TikvQueue<T>
     /// <summary>A claim rewrites several jobs in one transaction, which must never be too large.</summary>
     private const int MaxJobBytes = 1 << 20;
 
+    private readonly JobClass _class;
+
     /// <summary>Declares a queue. Its first job creates the table <c>queue:NAME</c>.</summary>
     /// <param name="name">Identifies the queue in its keyspace. It cannot contain a dot.</param>
-    public TikvQueue(string name) => Store = new QueueStore(name);
+    public TikvQueue(string name)
+    {
+        _class = JobClass.Of<T>(TableSchema.CheckName(name));
+        Store = new QueueStore(name, _class);
+    }
 
     /// <summary>The queue's name.</summary>
     public string Name => Store.Name;
 
+    /// <summary>
+    /// The name under which the queue knows its class; by default its own, without a namespace.
+    /// A program with another one can neither enqueue nor run jobs, so set the old name when you rename the class.
+    /// </summary>
+    public string ClassName
+    {
+        get => _class.Name;
+        init => _class.Name = value ?? throw new ArgumentNullException(nameof(value));
+    }
+
     internal QueueStore Store { get; }
+
+    /// <summary>
+    /// Declares how older jobs become those of the class. The program can run beside older ones, until
+    /// <see cref="MigrateAsync"/> activates the migration.
+    /// </summary>
+    /// <param name="number">1 for the queue's first migration, and one more for each further one.</param>
+    /// <exception cref="InvalidOperationException">The queue is in use already.</exception>
+    public TableMigration Migration(int number) => _class.Values.AddMigration(number);
+
+    /// <summary>
+    /// Activates the migrations that this program declares. Programs without them can then neither enqueue nor run
+    /// jobs, so deploy first. No job is rewritten, and one for which a migration fails becomes a dead letter.
+    /// </summary>
+    /// <exception cref="TableDefinitionException">The migrations don't lead to this class.</exception>
+    public async Task MigrateAsync(ITransactionClient transactions, CancellationToken cancellationToken = default)
+    {
+        if (_class.Values.Codec.Newest == 0)
+            return;
+        var catalog = TableCatalog.Of(transactions);
+        await Store.Table.CreateAsync(catalog, needsFormat2: false, cancellationToken).ConfigureAwait(false);
+        await _class.ActivateAsync(catalog, cancellationToken).ConfigureAwait(false);
+    }
 
     /// <summary>Adds a job, if the transaction commits.</summary>
     /// <returns>
@@ -34,6 +72,7 @@ public sealed class TikvQueue<T>
     /// transaction's writes.
     /// </returns>
     /// <exception cref="InvalidRequestException">The job has more than 1 MiB, or the options are invalid.</exception>
+    /// <exception cref="TableDefinitionException">The queue has another class.</exception>
     public async Task<bool> EnqueueAsync(
         ITransaction transaction,
         T job,
@@ -58,14 +97,26 @@ public sealed class TikvQueue<T>
                 $"a job of queue {Name} has {payload.Length} bytes, and the limit is {MaxJobBytes}: "
                     + "store its data in a table, and enqueue the key"
             );
-        return await QueueTelemetry.SendAsync(Name, AddAsync).ConfigureAwait(false);
+        var tables = TableTransaction.Of(transaction);
+        var unique = $"{Guid.CreateVersion7():N}";
+        var id = options?.Id ?? unique;
+        QueueMonitor.Of(tables.Catalog).Add(Store.Table);
+        var isAdded = await QueueTelemetry.SendAsync(Name, AddAsync).ConfigureAwait(false);
+        if (isAdded && QueueTelemetry.CountsSent)
+            tables.AfterCommit(Store.Table.Jobs.Schema.StoredKeyOf(new(id)), () => QueueTelemetry.CountSent(Name));
+        return isAdded;
 
         async Task<bool> AddAsync()
         {
+            var lease = await Store
+                .Table.CreateAsync(tables.Catalog, needsFormat2: options?.Sequence is not null, cancellationToken)
+                .ConfigureAwait(false);
+            var value = await _class
+                .EncodeAsync(tables.Catalog, lease, job, payload, cancellationToken)
+                .ConfigureAwait(false);
             var traceParent = Activity.Current is { IdFormat: ActivityIdFormat.W3C } span ? span.Id : null;
             var due = await QueueClock.DueAsync(transaction, options, cancellationToken).ConfigureAwait(false);
-            var unique = $"{Guid.CreateVersion7():N}";
-            var record = new JobRecord(options?.Id ?? unique, due, payload)
+            var record = new JobRecord(id, due, value)
             {
                 IdempotencyKey = options?.Id is null ? null : unique,
                 TraceParent = traceParent,
@@ -116,7 +167,7 @@ public sealed class TikvQueue<T>
     {
         ArgumentNullException.ThrowIfNull(id);
         var job = await Store.Table.Jobs.GetAsync(reader, id, cancellationToken).ConfigureAwait(false);
-        return job is null ? null : new JobInfo<T>(job, reader.Serializer);
+        return job is null ? null : InfoOf(job, reader.Serializer);
     }
 
     /// <summary>Returns the jobs in a state, in the order of their times.</summary>
@@ -126,17 +177,15 @@ public sealed class TikvQueue<T>
         ScanOptions? options = null,
         CancellationToken cancellationToken = default
     ) =>
-        Store
-            .Reader.ScanAsync(reader, state, options, cancellationToken)
-            .Select(job => new JobInfo<T>(job, reader.Serializer));
+        Store.Reader.ScanAsync(reader, state, options, cancellationToken).Select(job => InfoOf(job, reader.Serializer));
 
     /// <summary>Keeps all workers from starting jobs. Running ones go on, and new ones can be enqueued.</summary>
     public Task PauseAsync(ITransactionClient transactions, CancellationToken cancellationToken = default) =>
-        Store.SetPausedAsync(transactions, isPaused: true, cancellationToken);
+        new QueueControl(Store, transactions, cancellationToken).SetPausedAsync(true);
 
     /// <summary>Ends a pause.</summary>
     public Task ResumeAsync(ITransactionClient transactions, CancellationToken cancellationToken = default) =>
-        Store.SetPausedAsync(transactions, isPaused: false, cancellationToken);
+        new QueueControl(Store, transactions, cancellationToken).SetPausedAsync(false);
 
     /// <summary>
     /// For tests: runs one job after the other until none is waiting, without their delays. That includes retries, and
@@ -202,40 +251,19 @@ public sealed class TikvQueue<T>
     public Task<long> RetryDeadLettersAsync(
         ITransactionClient transactions,
         CancellationToken cancellationToken = default
-    ) =>
-        Store.ChangeOverdueAsync(
-            transactions,
-            JobState.Dead,
-            (_, now) => new JobEvent.Reschedule(TimestampLayout.TimeOf(now), now),
-            cancellationToken
-        );
+    ) => new QueueControl(Store, transactions, cancellationToken).RetryAsync(id: null);
 
     /// <summary>Deletes all dead letters, in small transactions.</summary>
     /// <returns>Their number. Those that appear during the call remain.</returns>
     public Task<long> DiscardDeadLettersAsync(
         ITransactionClient transactions,
         CancellationToken cancellationToken = default
-    ) => Store.ChangeOverdueAsync(transactions, JobState.Dead, (_, _) => new JobEvent.Cancel(), cancellationToken);
+    ) => new QueueControl(Store, transactions, cancellationToken).DiscardAsync(id: null);
 
-    /// <summary>Refuses a member that the class lacks: it was renamed, or is from a newer program.</summary>
-    internal static T Read(JobRecord job, ITikvSerializer serializer)
-    {
-        var strict = (serializer as JsonTikvSerializer)?.Strict ?? serializer;
-        try
-        {
-            return strict.Deserialize<T>(job.Value) ?? throw new InvalidDataException("it is null");
-        }
-        catch (Exception e)
-        {
-            throw new InvalidDataException(
-                $"job {job.Id} cannot be read as {typeof(T).Name}: {e.Message.TrimEnd('.')}. "
-                    + "If a newer program has enqueued it, upgrade this worker. If the class has changed, give a "
-                    + "renamed member [JsonPropertyName], keep a removed one with [JsonIgnore], and don't require "
-                    + "a new one",
-                e
-            );
-        }
-    }
+    /// <inheritdoc cref="JobClass.Read"/>
+    internal T Read(JobRecord job, ITikvSerializer serializer) => _class.Read<T>(job, serializer);
+
+    private JobInfo<T> InfoOf(JobRecord job, ITikvSerializer serializer) => new(job, own => Read(own, serializer));
 
     private async Task<bool> RescheduleAsync(
         ITransaction transaction,

@@ -47,7 +47,7 @@ public static class TikvQueueServices
 
             async Task<TimeSpan?> HandleAsync(JobAttempt attempt, CancellationToken cancellation)
             {
-                var job = new TikvJob<T>(attempt, TikvQueue<T>.Read(attempt.Job, client.Transactions.Serializer));
+                var job = new TikvJob<T>(attempt, queue.Read(attempt.Job, client.Transactions.Serializer));
                 var scope = provider.CreateAsyncScope();
                 await using var disposal = scope.ConfigureAwait(false);
                 var handler = scope.ServiceProvider.GetRequiredService<THandler>();

@@ -12,6 +12,8 @@ internal sealed record WorkerContext(
     ILogger Log
 )
 {
+    public JobCompleter Completer { get; } = new(Transactions, Store.Table);
+
     /// <summary>Returns the event for the failure of a running job.</summary>
     public JobEvent.Fail FailureOf(JobRecord job, string error, DateTimeOffset now) =>
         job.Attempts < Options.MaxAttempts

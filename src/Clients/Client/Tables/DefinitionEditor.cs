@@ -93,7 +93,8 @@ internal sealed class DefinitionEditor(ITransaction transaction, CancellationTok
         return WriteAsync(table, definition);
     }
 
-    private Task WriteAsync(string table, TableDefinition definition)
+    /// <summary>Writes a definition that programs need not notice before their next read of it.</summary>
+    public Task WriteAsync(string table, TableDefinition definition)
     {
         var json = JsonSerializer.SerializeToUtf8Bytes(definition, TableJson.Default.TableDefinition);
         return transaction.PutAsync(TableKeys.DefinitionOf(table), json, cancellation);

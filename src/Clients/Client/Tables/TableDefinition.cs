@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
@@ -97,6 +98,9 @@ internal sealed record IndexDefinition(
 /// </summary>
 internal sealed class TableDefinition
 {
+    /// <summary>A detail of the shape, because 1.0.0-rc.2 refuses a definition with another member.</summary>
+    private const string ClassDetail = "*class";
+
     private bool? _hasExpiry;
 
     /// <summary>
@@ -149,6 +153,21 @@ internal sealed class TableDefinition
 
     /// <summary>The keys of records that get no new children until a timestamp, so that a deletion can win.</summary>
     public Dictionary<string, ulong> DeletionIntents { get; set; } = [];
+
+    /// <summary>
+    /// If each record wraps a value of the application, the name of its class. The shape and the migrations are then
+    /// those of that value. Null for other tables.
+    /// </summary>
+    [DisallowNull]
+    internal string? ValueClass
+    {
+        get => Shape?.KindOf(ClassDetail);
+        set
+        {
+            Shape ??= new RecordShape();
+            Shape.Members[ClassDetail] = value;
+        }
+    }
 
     /// <summary>Why no program can use the table; null if one can.</summary>
     internal string? Defect { get; private set; }

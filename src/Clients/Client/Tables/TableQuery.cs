@@ -163,7 +163,9 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
             ?? own.AsSnapshot
             ?? await own.Transaction!.FixSnapshotAsync(cancellation).ConfigureAwait(false);
         var found = await catalog.MapForQueryAsync(index!, snapshot, cancellation).ConfigureAwait(false);
-        return found is var (_, map) ? map.FindReady(index!) is not null : index!.IsCreatedWithTable;
+        if (found is null)
+            return index!.IsCreatedWithTable;
+        return found.Value.Map.FindReady(index!) is not null;
     }
 
     /// <summary>Returns the first entries of a range, without reading their records.</summary>

@@ -34,7 +34,13 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
     /// <summary>The references whose parent this table is.</summary>
     public List<IndexSchema> Children { get; } = [];
 
-    /// <summary>Replaces the client's serializer, for records that the library itself declares.</summary>
+    /// <summary>What the advice in errors calls the object that the application has declared.</summary>
+    public string Noun { get; init; } = "table";
+
+    /// <summary>
+    /// Replaces the client's serializer, for records that the library itself declares. The stored migrations are then
+    /// not theirs: see <see cref="TableDefinition.ValueClass"/>.
+    /// </summary>
     public ITikvSerializer? OwnSerializer { get; set; }
 
     public abstract Type RecordType { get; }
@@ -73,6 +79,17 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
                 $"{declaration} is declared too late: declare all tables, indexes, references and migrations before "
                     + "their first use, as static fields of a single class"
             );
+    }
+
+    /// <inheritdoc cref="TikvTable{T, TKey}.Migration"/>
+    public TableMigration AddMigration(int number)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(number, 1);
+        ThrowIfInUse($"Migration({number}) of table {Name}");
+        var migration = new TableMigration(this);
+        return Codec.Migrations.TryAdd(number, migration)
+            ? migration
+            : throw new ArgumentException($"Migration({number}) of table {Name} is declared twice: chain its steps");
     }
 
     /// <summary>Returns this table, and all that references connect with it.</summary>
@@ -243,7 +260,7 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
 /// <inheritdoc/>
 internal sealed class TableSchema<T, TKey>(string name, Func<T, TKey> keyOf, bool isPartitioned)
     : TableSchema(name, new TupleType(typeof(TKey), $"the key of table {name}"), isPartitioned)
-    where T : class
+    where T : notnull
 {
     public override Type RecordType => typeof(T);
 

@@ -15,6 +15,7 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
     private readonly Dictionary<TableSchema, WriteRules> _written = [];
     private readonly HashSet<(IndexSchema Reference, TupleKey Key)> _deletedParents = [];
     private readonly Dictionary<TikvBytes, TikvBytes> _recordByEntry = [];
+    private List<(TikvBytes Key, Action Action)>? _afterCommit;
 
     /// <summary>Raised with the stored key and the value of an indexed record, before a write changes it.</summary>
     public event Action<TikvBytes, byte[]>? Replacing;
@@ -177,6 +178,25 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
     {
         lock (_gate)
             return _recordByEntry.GetValueOrDefault(key, key);
+    }
+
+    /// <summary>Runs an action after the commit, unless a savepoint has undone the write of a key.</summary>
+    public void AfterCommit(TikvBytes key, Action action)
+    {
+        lock (_gate)
+        {
+            _afterCommit ??= [];
+            _afterCommit.Add((key, action));
+        }
+    }
+
+    public void NoteCommit(WriteBuffer writes)
+    {
+        foreach (var (key, action) in _afterCommit ?? Enumerable.Empty<(TikvBytes, Action)>())
+        {
+            if (writes.Find(transaction.Context.RequestKey(key)) is { IsWritten: true })
+                action();
+        }
     }
 
     public void NoteDeletedParent(IndexSchema reference, TupleKey key)

@@ -195,15 +195,7 @@ public sealed class TikvTable<T, TKey>
     /// program needs only the newest number, without its steps.
     /// </param>
     /// <exception cref="InvalidOperationException">The table is in use already.</exception>
-    public TableMigration Migration(int number)
-    {
-        ArgumentOutOfRangeException.ThrowIfLessThan(number, 1);
-        _schema.ThrowIfInUse($"Migration({number}) of table {Name}");
-        var migration = new TableMigration(_schema);
-        return _schema.Codec.Migrations.TryAdd(number, migration)
-            ? migration
-            : throw new ArgumentException($"Migration({number}) of table {Name} is declared twice: chain its steps");
-    }
+    public TableMigration Migration(int number) => _schema.AddMigration(number);
 
     /// <summary>Reads a record. Returns null if it is absent.</summary>
     public async Task<T?> GetAsync(

@@ -16,6 +16,9 @@ internal interface ITransactionLayer
     /// <summary>Returns the key whose change has caused the write of a key; usually the key itself.</summary>
     TikvBytes OriginOf(TikvBytes key);
 
+    /// <summary>Called when the transaction has committed these writes.</summary>
+    void NoteCommit(WriteBuffer writes);
+
     /// <summary>Called when a conflict ends the transaction.</summary>
     void NoteConflict(WriteConflictException conflict);
 }

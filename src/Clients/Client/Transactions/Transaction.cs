@@ -26,6 +26,7 @@ internal sealed class Transaction : ILayeredTransaction
     private readonly bool _isPessimistic;
     private readonly bool _isSerializable;
     private readonly bool _ignoresAmbientTransaction;
+    private readonly bool _yieldsToLocks;
 
     /// <summary>Null until the transaction adds to a counter.</summary>
     private TransactionCounters? _counters;
@@ -41,6 +42,7 @@ internal sealed class Transaction : ILayeredTransaction
         _isPessimistic = options is { Pessimistic: true };
         _isSerializable = context.IsSerializable(options);
         _ignoresAmbientTransaction = options is { IgnoresAmbientTransaction: true };
+        _yieldsToLocks = options is { YieldsToLocks: true };
         _lifetime = new TransactionLifetime(this);
         _snapshot = new TransactionSnapshot(context, startTimestamp);
         _writes = new WriteBuffer(context.Options);
@@ -357,6 +359,7 @@ internal sealed class Transaction : ILayeredTransaction
             try
             {
                 CommitTimestamp = await RunCommitAsync(deadline, cancellationToken).ConfigureAwait(false);
+                _layer?.NoteCommit(_writes);
             }
             catch (KeyExistsException e) when (_layer is not null)
             {
@@ -570,6 +573,7 @@ internal sealed class Transaction : ILayeredTransaction
         )
         {
             Layer = _layer,
+            YieldsToLocks = _yieldsToLocks,
         };
         return await committer.RunAsync(cancellationToken).ConfigureAwait(false);
     }

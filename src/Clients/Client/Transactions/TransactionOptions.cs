@@ -28,4 +28,7 @@ public sealed record TransactionOptions
 
     /// <summary>True if the transaction is no part of the application's work in a <c>TransactionScope</c>.</summary>
     internal bool IgnoresAmbientTransaction { get; init; }
+
+    /// <summary>True if an optimistic commit that meets a pessimistic lock reports a conflict at once.</summary>
+    internal bool YieldsToLocks { get; init; }
 }

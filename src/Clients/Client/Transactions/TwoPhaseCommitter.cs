@@ -118,6 +118,9 @@ internal sealed class TwoPhaseCommitter
     /// <summary>The commit honors its lease; null if there is none.</summary>
     public ITransactionLayer? Layer { get; init; }
 
+    /// <inheritdoc cref="TransactionOptions.YieldsToLocks"/>
+    public bool YieldsToLocks { get; init; }
+
     private bool IsPessimistic => _forUpdateTs != 0;
 
     private IEnumerable<ByteString> AllKeys => _keys.Select(own => own.RequestKey);
@@ -239,6 +242,8 @@ internal sealed class TwoPhaseCommitter
     {
         if (met.LockType == Op.PessimisticLock)
         {
+            if (YieldsToLocks)
+                throw KeyErrorConverter.ConflictWithLock(met, _context.Keys);
             _onWait(met.Key);
             // A key that passes from owner to owner may never be free, and has probably been written.
             _firstOwner ??= met.LockVersion;

@@ -32,7 +32,8 @@ internal sealed class StoredRecords(ISnapshot snapshot, string table, TableDefin
     }
 
     /// <summary>Returns whether a value lacks a migration that is active.</summary>
-    public bool HasOlderForm(byte[] value) => RecordCodec.Unmark(value).Form < definition.Migration;
+    public bool HasOlderForm(byte[] value) =>
+        definition.ValueClass is null && RecordCodec.Unmark(value).Form < definition.Migration;
 
     /// <summary>
     /// Returns the section's pairs in key order, among the other keys that were read, so that callers can limit their

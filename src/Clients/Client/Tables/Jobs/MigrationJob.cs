@@ -170,21 +170,7 @@ internal sealed class MigrationJob(TableJob job, TableSchema table)
                 changed.Count == 0 ? now.Revision == seen.Revision : CompleteIn(now).SetEquals(CompleteIn(seen));
             if (!isChecked || now.RequiredMigration != Newest || now.Migration == Newest)
                 return false;
-            var serializer = job.Catalog.Client.Serializer;
-            var shape = new Compatibility(table, now, serializer).MigratedShape!;
-            // What the functions of the steps return has the shape that the class gives it.
-            foreach (
-                var path in shape
-                    .Members.Where(member => member.Value == RecordShape.Opaque)
-                    .Select(m => m.Key)
-                    .ToList()
-            )
-                shape.CopyFrom(table.ShapeFor(serializer)!, path, path);
-            foreach (var (number, migration) in table.Codec.Migrations.Where(own => own.Key > now.Migration))
-                now.Migrations[number] = migration.ToString();
-            now.Migration = Newest;
-            now.Shape = shape;
-            now.NewMembers.Clear();
+            new Compatibility(table, now, job.Catalog.Client.Serializer).Activate();
             return true;
         }
 

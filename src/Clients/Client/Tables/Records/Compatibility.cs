@@ -39,7 +39,7 @@ internal sealed class Compatibility
         _definition = definition;
         _serializer = serializer;
         _own = table.ShapeFor(serializer);
-        ReadError = definition.Defect ?? CheckKey() ?? CheckMigrations();
+        ReadError = definition.Defect ?? CheckKey() ?? (table.OwnSerializer is null ? CheckMigrations() : null);
         if (ReadError is not null || _own is null)
             return;
         _pending = table.Codec.StepsBetween(definition.Migration, table.Codec.Newest);
@@ -104,7 +104,8 @@ internal sealed class Compatibility
         if (PendingError is not null)
             throw new TableDefinitionException(
                 $"until its migration is active, this program can neither write table {_table.Name} nor query its "
-                    + $"indexes, because {PendingError}. Call the table's MigrateAsync, which shuts out older programs"
+                    + $"indexes, because {PendingError}. "
+                    + $"Call the {_table.Noun}'s MigrateAsync, which shuts out older programs"
             );
     }
 
@@ -121,6 +122,21 @@ internal sealed class Compatibility
         }
 
         return shape;
+    }
+
+    /// <summary>Activates the program's migrations in the definition, which must be an editor's.</summary>
+    public void Activate()
+    {
+        var shape = _definition.Shape?.Has("") == true ? MigratedShape! : _own!.Copy();
+        // What the functions of the steps return has the shape that the class gives it.
+        foreach (var (path, _) in shape.Members.Where(member => member.Value == RecordShape.Opaque).ToList())
+            shape.CopyFrom(_own!, path, path);
+        foreach (var (number, migration) in _table.Codec.Migrations.Where(own => own.Key > _definition.Migration))
+            _definition.Migrations[number] = migration.ToString();
+        _definition.Migration = _table.Codec.Newest;
+        _definition.RequiredMigration = _table.Codec.Newest;
+        _definition.Shape = shape;
+        _definition.NewMembers.Clear();
     }
 
     /// <summary>Returns the value to store for a record.</summary>
@@ -150,7 +166,7 @@ internal sealed class Compatibility
         var cause = failure is null ? "" : $" ({failure.GetBaseException().Message})";
         throw new TableDefinitionException(
             $"the older form of table {_table.Name} cannot hold record {row.Key}: older programs would misread it, or "
-                + $"the migration would not get its values back{cause}. Call the table's MigrateAsync first",
+                + $"the migration would not get its values back{cause}. Call the {_table.Noun}'s MigrateAsync first",
             failure
         );
     }
@@ -280,9 +296,11 @@ internal sealed class Compatibility
         return $"class {_table.RecordType.Name} doesn't match the records of table {_table.Name}:"
             + string.Concat(conflicts.Select(conflict => $"\n  {conflict.Reason}"))
             + string.Concat(_idleSteps.Select(step => $"\n  the step {step} names no stored member: check its case"))
-            + "\nIf it is another kind of record, give it a table of its own. Otherwise declare how the records change:"
-            + $"\n  table.Migration({number}){steps}"
-            + "\nCheck that line, because it is a guess. Once all programs have it, call the table's MigrateAsync.";
+            + $"\nIf it is another kind of record, give it a {_table.Noun} of its own. "
+            + "Otherwise declare how the records change:"
+            + $"\n  {_table.Noun}.Migration({number}){steps}"
+            + "\nCheck that line, because it is a guess. "
+            + $"Once all programs have it, call the {_table.Noun}'s MigrateAsync.";
     }
 
     /// <returns>Why the program cannot write the active form; null if the shape now has that form.</returns>
