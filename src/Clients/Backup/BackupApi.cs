@@ -54,6 +54,7 @@ public sealed class BackupApi
     /// Restores a backup into empty key ranges, and creates the keyspaces that are missing. All files are checked
     /// first. The ranges refuse requests until everything is written and verified. If the call fails or is cancelled
     /// meanwhile, they stay fenced until it is retried, which resumes it, or until <see cref="ImportApi.AbortAsync"/>.
+    /// Queues come back paused.
     /// </summary>
     /// <exception cref="TargetNotEmptyException">A range has keys.</exception>
     /// <exception cref="InvalidRequestException">The backup needs <see cref="RestoreOptions.Force"/>.</exception>

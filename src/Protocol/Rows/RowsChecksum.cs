@@ -31,4 +31,7 @@ internal readonly record struct RowsChecksum(long Keys, long Bytes, ulong Checks
 
     public static RowsChecksum operator +(RowsChecksum left, RowsChecksum right) =>
         new(left.Keys + right.Keys, left.Bytes + right.Bytes, unchecked(left.Checksum + right.Checksum));
+
+    public static RowsChecksum operator -(RowsChecksum left, RowsChecksum right) =>
+        new(left.Keys - right.Keys, left.Bytes - right.Bytes, unchecked(left.Checksum - right.Checksum));
 }

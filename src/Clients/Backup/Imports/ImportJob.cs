@@ -292,7 +292,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
 
         async Task<long> WriteAsync(ImportChunkSource[] group, int doneChunks, CancellationToken token)
         {
-            if (group[group.Length / 2].Stored is { } middle)
+            if (group.All(chunk => chunk.Stored is not null) && group[group.Length / 2].Stored is { } middle)
             {
                 var restore = new ChunkTask.Types.Restore
                 {

@@ -9,7 +9,7 @@ namespace TiKvActors.Backup.Imports;
 internal sealed record ImportChunk(RowRange Range, ReadOnlyMemory<byte> Rows);
 
 /// <summary>A chunk that may not be in memory yet.</summary>
-/// <param name="Stored">The chunk's range and file; null if it has no file.</param>
+/// <param name="Stored">The chunk's range and file; null unless a file has exactly its rows.</param>
 internal sealed record ImportChunkSource(
     Func<CancellationToken, Task<ImportChunk>> ReadAsync,
     BackupPart? Stored = null

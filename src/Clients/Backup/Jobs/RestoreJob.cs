@@ -145,6 +145,9 @@ internal sealed class RestoreJob
             _options.Progress,
             cancellation
         );
+        var pauses = new Dictionary<ManifestSection, QueuePauses>();
+        foreach (var section in _sections)
+            pauses[section] = await QueuePauses.FindAsync(_files, section, cancellation);
 
         // Nothing has changed in the cluster up to here.
         await _cluster.AskPdAsync<RaiseTimestampsResponse>(
@@ -166,7 +169,9 @@ internal sealed class RestoreJob
                     part.File.Rows.Bytes
                 )),
             ],
-            parts.Select(part => ImportChunkSource.Of(PlaceOf(part.Range), _files, part.File))
+            _sections
+                .SelectMany(s => s.Parts, (s, part) => pauses[s].ChunkOf(PlaceOf(s.RangeOf(part)), _files, part.File))
+                .OfType<ImportChunkSource>()
         )
         {
             // The grants come last, because PD commits the import with them.
@@ -178,6 +183,8 @@ internal sealed class RestoreJob
         };
         await job.RunAsync(plan, workers, cancellation);
         await policies.ListSkippedAsync(cancellation);
+        foreach (var notice in _sections.SelectMany(s => pauses[s].NoticesFor(PlaceOf(s.Range))))
+            _options.OnNotice?.Invoke(notice);
         return new RestoreResult(
             _manifest.ToInfo(_files.Name),
             _sections.Select(s => PlaceOf(s.Range).ToSection(s.Sum())).ToList()
@@ -222,6 +229,8 @@ internal sealed class RestoreJob
                 },
                 cancellation
             );
+            var pauses = await QueuePauses.FindAsync(_files, section, cancellation);
+            inCluster = await pauses.SubtractAsync(inCluster, _cluster, PlaceOf(section.Range), cancellation);
             comparisons.Add(
                 new SectionComparison(section.Range.ToSection(inBackup), PlaceOf(section.Range).ToSection(inCluster))
             );
