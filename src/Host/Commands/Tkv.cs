@@ -105,6 +105,7 @@ internal static class Tkv
             RawCommand.Create(),
             TxnCliCommand.Create(),
             TableCommand.Create(),
+            QueueCommand.Create(),
             new WatchCommand().Create()
         );
         root.AddGroup(

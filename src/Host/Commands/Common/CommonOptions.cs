@@ -175,6 +175,10 @@ internal sealed class CommonOptions
     /// <summary>Creates a client for commands that work without PD.</summary>
     public TikvClient ForNodes(ParseResult parsed) => new TikvClient(Endpoints(parsed), Options(parsed));
 
+    /// <summary>Creates a client for a command that looks at several keyspaces.</summary>
+    public TikvClient ForKeyspace(ParseResult parsed, string? keyspace) =>
+        new(Endpoints(parsed), Options(parsed) with { Keyspace = keyspace });
+
     public TimeSpan Timeout(ParseResult parsed) => TimeSpan.FromSeconds(parsed.GetValue(_timeout));
 
     private TikvClientOptions Options(ParseResult parsed)

@@ -24,7 +24,8 @@ internal static class DiagnoseCommand
         var command = new Command(
             "diagnose",
             "Check the cluster, and say what to do about each problem\n\n"
-                + "It also checks that this machine reaches the addresses that the nodes advertise to clients.\n"
+                + "It also checks that this machine reaches the addresses that the nodes advertise to clients,\n"
+                + "and the queues of .NET programs.\n"
                 + "The exit status is 1 if there is a warning or worse.\n\n"
                 + "Example: tkv ctl diagnose --bundle report.zip"
         )
@@ -46,6 +47,15 @@ internal static class DiagnoseCommand
                 var report = await tikv.Admin.Monitoring.GetReportAsync(parts, cancellation);
                 Add(report, await ClientPortCheck.RunAsync(report, tikv.Admin, cancellation));
                 Add(report, await CheckOldReporterAsync(report, tikv.Admin, cancellation));
+                Add(
+                    report,
+                    await QueueCheck.RunAsync(
+                        report,
+                        tikv.Admin,
+                        name => common.ForKeyspace(parsed, name),
+                        cancellation
+                    )
+                );
                 if (output.Json)
                     output.JsonLine(json => FindingPrinter.Write(json, report));
                 else

@@ -26,13 +26,7 @@ internal static class ResetPdCommand
 
     private static readonly TimeSpan _connectTimeout = TimeSpan.FromSeconds(2);
 
-    /// <param name="yes">The option that skips the confirmation.</param>
-    /// <param name="confirm">Asks the user to confirm, and throws unless the answer is yes.</param>
-    public static Command Create(
-        CommonOptions common,
-        Option<bool> yes,
-        Func<ParseResult, Output, string, CancellationToken, Task> confirm
-    )
+    public static Command Create(CommonOptions common)
     {
         // This option takes the place of the common one, which would start a node, and which the help shows already.
         var data = new Option<DirectoryInfo>("--data") { Required = true, Hidden = true };
@@ -59,7 +53,7 @@ internal static class ResetPdCommand
             if (result.Given<int>() is < 1 or > MaxSkippedSeconds)
                 result.AddError($"--skip-seconds must be from 1 to {MaxSkippedSeconds}");
         });
-        var command = new Command("reset-pd", Description) { data, join, address, skip, yes };
+        var command = new Command("reset-pd", Description) { data, join, address, skip, Confirmation.Yes };
         command.SetAction(
             async (parsed, cancellation) =>
             {
@@ -74,7 +68,7 @@ internal static class ResetPdCommand
                 var reset = Plan(engines, parsed.GetValue(join), parsed.GetValue(address));
                 await RefuseIfMajorityRunsAsync(reset, cancellation);
                 output.Message(Describe(reset));
-                await confirm(parsed, output, "The other PD members can never return.", cancellation);
+                await Confirmation.RequireAsync(parsed, output, "The other PD members can never return.", cancellation);
                 await reset.RunAsync(TimeProvider.System.GetUtcNow(), TimeSpan.FromSeconds(parsed.GetValue(skip)));
                 Report(reset, output);
                 output.Flush();

@@ -14,8 +14,6 @@ internal static class UnsafeCommand
 {
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(500);
 
-    private static readonly Option<bool> _yes = new("--yes") { Description = "Don't ask before each step" };
-
     public static Command Create(CommonOptions common, KeyNotation keys) =>
         new(
             "unsafe",
@@ -23,7 +21,7 @@ internal static class UnsafeCommand
         )
         {
             Recover(common, keys),
-            ResetPdCommand.Create(common, _yes, ConfirmAsync),
+            ResetPdCommand.Create(common),
         };
 
     private static Command Recover(CommonOptions common, KeyNotation keys)
@@ -40,7 +38,7 @@ internal static class UnsafeCommand
         )
         {
             stores,
-            _yes,
+            Confirmation.Yes,
         };
         return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
         {
@@ -52,30 +50,10 @@ internal static class UnsafeCommand
                 cancellation
             );
             await recovery.RunAsync(
-                request => ConfirmAsync(parsed, output, request, cancellation),
+                request => Confirmation.RequireAsync(parsed, output, request, cancellation),
                 bytes => keys.Format(parsed, bytes)
             );
         });
-    }
-
-    private static async Task ConfirmAsync(
-        ParseResult parsed,
-        Output output,
-        string request,
-        CancellationToken cancellation
-    )
-    {
-        if (parsed.GetValue(_yes))
-            return;
-        output.Flush();
-        if (Console.IsInputRedirected)
-            throw new CommandException(
-                ExitCode.BadUsage,
-                "not confirmed: nothing was changed. Without a terminal the command cannot ask, so add --yes"
-            );
-        await Console.Error.WriteAsync($"{request} Type yes to continue: ");
-        if ((await Console.In.NextLineAsync(cancellation))?.Trim() != "yes")
-            throw new CommandException(ExitCode.Failed, "not confirmed: this step was not begun");
     }
 
     /// <param name="timeout">How long to wait for the next sign of progress.</param>
