@@ -40,6 +40,8 @@ public sealed class ConsoleSite(ConsoleOptions options)
         ["tables"] = typeof(TablesPage),
         ["table"] = typeof(TablePage),
         ["queues"] = typeof(QueuesPage),
+        ["queue"] = typeof(QueuePage),
+        ["job"] = typeof(JobPage),
         ["key"] = typeof(KeyPage),
         ["watch"] = typeof(WatchPage),
         ["access"] = typeof(AccessPage),

@@ -216,6 +216,38 @@ public sealed class ConsoleBrowserTests
     }
 
     [ProgramFact(Browser.Program)]
+    public async Task Operator_pauses_a_queue_and_retries_and_discards_its_dead_letters()
+    {
+        await using var playground = await StartAsync("--stores 1 --set tikv.management.data=write");
+        await using var client = await TikvClient.ConnectAsync(playground.Endpoint);
+        var queue = new TikvQueue<string>("mail");
+        foreach (var id in new[] { "a", "b", "c" })
+            await client.Transactions.RunAsync(transaction => queue.EnqueueAsync(transaction, id, new() { Id = id }));
+        await using var browser = await Browser.OpenAsync($"{playground.Management}/queues");
+        await browser.Link("mail").ClickAsync();
+
+        await queue.RunAllAsync(client.Transactions, new FailingHandler());
+
+        await Expect(browser.Rows("Dead letters")).ToContainTextAsync(["no server", "no server", "no server"]);
+        Assert.Empty((await browser.Page.RunAxe()).Violations);
+        await browser.Link("Retry job a").ClickAsync();
+        await browser.ConfirmAsync("Job a is due at once");
+        await Expect(browser.Rows("Dead letters")).ToHaveCountAsync(2);
+        var stale = await browser.Page.APIRequest.PostAsync("/actions/discard-jobs?name=mail&id=a&state=dead");
+        Assert.Contains("no longer dead", await stale.TextAsync());
+        await browser.Link("Discard all").ClickAsync();
+        await browser.ConfirmAsync("never runs again");
+        await browser.Link("Pause the queue").ClickAsync();
+        await browser.ConfirmAsync("No worker starts a job");
+        await Expect(browser.Link("Resume the queue")).ToBeVisibleAsync();
+        var status = await queue.GetStatusAsync(client.Transactions);
+        Assert.Equal((1, 0, true), (status.Backlog, status.DeadLetters, status.IsPaused));
+        await browser.GoToAsync("Events");
+        await Expect(browser.Rows("Events"))
+            .ToContainTextAsync(["Pause queue mail", "Discard all dead letters of queue mail", "Retry a dead letter"]);
+    }
+
+    [ProgramFact(Browser.Program)]
     public async Task Pages_are_accessible_in_both_themes_and_need_no_other_host()
     {
         await using var playground = await StartAsync("--demo");
@@ -336,4 +368,10 @@ public sealed class ConsoleBrowserTests
             [.. Enumerable.Range(0, 12).Select(i => (TikvBytes)$"key:{i:00}")],
             Protocol.KeyKind.Raw
         );
+
+    private sealed class FailingHandler : IJobHandler<string>
+    {
+        public Task HandleAsync(TikvJob<string> job, CancellationToken cancellationToken) =>
+            throw new IOException("no server");
+    }
 }

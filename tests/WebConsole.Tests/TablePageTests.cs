@@ -130,29 +130,42 @@ public sealed class TablePageTests(SharedPlayground cluster) : IDisposable
     }
 
     [Fact]
-    public async Task Page_of_queues_shows_the_backlog_and_the_dead_letters()
+    public async Task Pages_of_a_queue_reach_every_dead_letter()
     {
         var (keyspace, client) = await cluster.CreateKeyspaceAsync();
         var queue = new TikvQueue<Line>("mail");
         var transactions = client.Transactions;
-        foreach (var id in new[] { "a", "b", "c" })
-            await transactions.RunAsync(t => queue.EnqueueAsync(t, new Line(0, 1, "fig"), new() { Id = id }));
+        var text = $"{new string('x', 100_000)}fig";
         JobEvent[] failure =
         [
             new JobEvent.Start(1, default),
-            new JobEvent.Fail(1, "<b>refused</b>", default, IsLast: true),
+            new JobEvent.Fail(1, "<b>refused</b>\n   at Send()", DateTimeOffset.UnixEpoch.AddDays(1), IsLast: true),
         ];
-        foreach (var happening in failure)
-            await transactions.RunAsync(t => queue.Store.ApplyAsync(t, "a", happening, default));
-        await transactions.RunAsync(t =>
-            new TikvTable<Line, int>("queue:other", line => line.Id).PutAsync(t, new Line(0, 1, ""))
-        );
+        await transactions.RunAsync(async transaction =>
+        {
+            foreach (var id in Enumerable.Range(10, 25))
+            {
+                await queue.EnqueueAsync(transaction, new Line(0, id, id == 10 ? text : ""), new() { Id = $"{id}" });
+                foreach (var happening in failure)
+                    await queue.Store.ApplyAsync(transaction, $"{id}", happening, default);
+            }
 
-        var page = await _http.GetStringAsync($"/queues?keyspace={keyspace}");
+            await new TikvTable<Line, int>("queue:other", line => line.Id).PutAsync(transaction, new Line(0, 1, ""));
+        });
 
-        Assert.Matches(@"(?s)>mail<.*?>2<.*?>0<.*?>0<.*?1<", page);
-        Assert.Matches("(?s)Dead letters of mail.*fig.*&lt;b&gt;refused", page);
-        Assert.Contains("has the key", page);
+        var list = await _http.GetStringAsync($"/queues?keyspace={keyspace}");
+        var first = await _http.GetStringAsync(LinkOf(list, "mail"));
+        var second = await _http.GetStringAsync(LinkOf(first, "Next"));
+        var job = await _http.GetStringAsync(LinkOf(first, "10"));
+
+        Assert.Matches("(?s)Needs attention.*>25<.*has the key", list);
+        Assert.Matches("(?s)>34<.*1970-01-02 00:00:00.*&lt;b&gt;refused&lt;/b&gt;<", first);
+        Assert.Contains(">11</a>", second);
+        Assert.Contains(text, job);
+        Assert.Contains("at Send()", job);
+        Assert.Contains("tikv.management.data = write", first);
+        using var refused = await _http.PostAsync($"/actions/discard-jobs?keyspace={keyspace}&name=mail", null);
+        Assert.Equal(HttpStatusCode.Forbidden, refused.StatusCode);
     }
 
     private static string LinkOf(string page, string text) =>

@@ -35,6 +35,10 @@ internal static class ActionCatalog
     {
         ["put-key"] = KeyActions.PutAsync,
         ["delete-key"] = KeyActions.DeleteAsync,
+        ["pause-queue"] = QueueActions.PauseAsync,
+        ["resume-queue"] = QueueActions.ResumeAsync,
+        ["retry-jobs"] = QueueActions.RetryAsync,
+        ["discard-jobs"] = QueueActions.DiscardAsync,
     };
 
     public static string Url(string name, params (string Name, object? Value)[] parameters) =>
