@@ -17,6 +17,7 @@ public sealed class JobFaultTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int Jobs = 100_000;
     private const int JobsPerTransaction = 50;
+    private const int OrderedJobs = 600;
     private const int Events = 20_000;
     private const int EventsPerWrite = 20;
 
@@ -49,7 +50,7 @@ public sealed class JobFaultTests(ITestOutputHelper output) : IAsyncLifetime
         TikvBytes[] splits = [new TupleKey("table:queue:checked"), new TupleKey("table:queue:checked", "record")];
         await _client.Admin.PreSplitAsync(splits, raw: false);
         var watch = Stopwatch.StartNew();
-        var writers = Task.WhenAll(EnqueueAllAsync(), PersistAllAsync());
+        var writers = Task.WhenAll(EnqueueAllAsync(), EnqueueInOrderAsync(), PersistAllAsync());
         var faults = 0;
         while (!writers.IsCompleted || !await IsDoneAsync())
         {
@@ -64,6 +65,15 @@ public sealed class JobFaultTests(ITestOutputHelper output) : IAsyncLifetime
         Assert.Equal(failing.Order(), letters.Select(letter => int.Parse(letter.Id)).Order());
         Assert.Equal(_committed.Except(failing).Order(), await NumbersAsync(JobWorker.Completions));
         Assert.Equal(Enumerable.Range(0, Events), await NumbersAsync(JobWorker.AppliedEvents));
+        foreach (var sequence in Enumerable.Range(0, OrderedJobs).GroupBy(JobWorker.ListOf))
+            Assert.Equal($"{string.Join(' ', sequence)} ", await _client.Transactions.GetStringAsync(sequence.Key));
+        var occurrences = await _client
+            .Transactions.ScanPrefixAsync(JobWorker.Occurrences)
+            .Select(pair => TupleKey.FromBytes(pair.Key).Get<string>(1))
+            .ToListAsync();
+        output.WriteLine($"{occurrences.Count} occurrences");
+        Assert.True(occurrences.Count > 1);
+        Assert.Distinct(occurrences);
     }
 
     private static JobFate FateOf(int number) =>
@@ -77,7 +87,7 @@ public sealed class JobFaultTests(ITestOutputHelper output) : IAsyncLifetime
         var status = await JobWorker.Queue.GetStatusAsync(_client.Transactions, limit: 1);
         output.WriteLine($"{status}");
         var applied = await _client.Transactions.CountAsync(KeyRange.Prefix(JobWorker.AppliedEvents));
-        return status is { Backlog: 0, Scheduled: 0, Running: 0 } && applied >= Events;
+        return status is { Backlog: 0, Scheduled: 0, Running: 0, Blocked: 0 } && applied >= Events;
     }
 
     private ValueTask<List<int>> NumbersAsync(TupleKey prefix) =>
@@ -131,26 +141,29 @@ public sealed class JobFaultTests(ITestOutputHelper output) : IAsyncLifetime
             async (batch, _) =>
             {
                 var commits = batch.Index % 11 != 10;
-                var isSettled = false;
-                while (!isSettled)
-                    isSettled = await TryEnqueueAsync(batch.Item, commits);
+                var jobs = batch.Item.Select(number => new CheckedJob(number, FateOf(number))).ToArray();
+                await EnqueueAsync(jobs, job => new() { Id = $"{job.Number}" }, commits);
+                Array.ForEach(commits ? batch.Item : [], _committed.Add);
             }
         );
 
+    private async Task EnqueueInOrderAsync()
+    {
+        var jobs = Enumerable.Range(0, OrderedJobs).Select(number => new CheckedJob(number, JobFate.Append));
+        foreach (var batch in jobs.Chunk(5))
+            await EnqueueAsync(batch, job => new() { Sequence = $"{job.Number % JobWorker.Sequences}" }, commits: true);
+    }
+
     /// <summary>A marker makes a repetition harmless. Ids can't, because completed jobs free them.</summary>
-    private async Task<bool> TryEnqueueAsync(int[] numbers, bool commits)
+    private async Task EnqueueAsync(CheckedJob[] jobs, Func<CheckedJob, JobOptions> optionsOf, bool commits)
     {
         try
         {
             await _client.Transactions.RunAsync(async transaction =>
             {
-                await transaction.InsertAsync(new TupleKey("enqueued", numbers[0]), "");
-                foreach (var number in numbers)
-                    await JobWorker.Queue.EnqueueAsync(
-                        transaction,
-                        new(number, FateOf(number)),
-                        new() { Id = $"{number}" }
-                    );
+                await transaction.InsertAsync(new TupleKey("enqueued", $"{jobs[0]}"), "");
+                foreach (var job in jobs)
+                    await JobWorker.Queue.EnqueueAsync(transaction, job, optionsOf(job));
                 if (!commits)
                     transaction.RollBack();
             });
@@ -161,11 +174,8 @@ public sealed class JobFaultTests(ITestOutputHelper output) : IAsyncLifetime
         }
         catch (TikvException e) when (e.IsTransient || e is UndeterminedException)
         {
-            return false;
+            await EnqueueAsync(jobs, optionsOf, commits);
         }
-
-        Array.ForEach(commits ? numbers : [], _committed.Add);
-        return true;
     }
 
     private async Task PersistAllAsync()

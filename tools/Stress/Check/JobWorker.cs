@@ -16,6 +16,12 @@ internal enum JobFate
     FailOnce,
     Throw,
     KillProcess,
+
+    /// <summary>Appends its number to the list of its sequence.</summary>
+    Append,
+
+    /// <summary>Is an occurrence of a recurring job.</summary>
+    Recur,
 }
 
 internal sealed record CheckedJob(int Number, JobFate Fate);
@@ -27,12 +33,19 @@ internal sealed record CheckedJob(int Number, JobFate Fate);
 internal sealed class JobWorker : IJobHandler<CheckedJob>, IProjectionHandler
 {
     public const string Tag = "checked";
+    public const int Sequences = 3;
 
     public static TikvQueue<CheckedJob> Queue { get; } = new("checked");
 
     public static TupleKey Completions { get; } = new("completed");
 
+    /// <summary>Has the id of each occurrence.</summary>
+    public static TupleKey Occurrences { get; } = new("occurred");
+
     public static TupleKey AppliedEvents { get; } = new("applied");
+
+    /// <summary>Returns the key whose value has the numbers of a sequence's jobs, as they were completed.</summary>
+    public static TupleKey ListOf(int number) => new("sequence", number % Sequences);
 
     public static Task RunAsync(string endpoints, CancellationToken cancellation)
     {
@@ -43,6 +56,7 @@ internal sealed class JobWorker : IJobHandler<CheckedJob>, IProjectionHandler
             .Configure<TikvLockOptions>(options => options.LeaseDuration = lease)
             .AddAkka("worker", akka => akka.WithTikvPersistence())
             .AddTikvProjection<JobWorker>(Tag, Tag)
+            .AddTikvRecurringJob(Queue, "tick", "*/2 * * * * *", TimeZoneInfo.Utc, new CheckedJob(0, JobFate.Recur))
             .AddTikvWorker<CheckedJob, JobWorker>(Queue, options =>
             {
                 options.Concurrency = 32;
@@ -57,7 +71,26 @@ internal sealed class JobWorker : IJobHandler<CheckedJob>, IProjectionHandler
     {
         if (job.Value.Fate == JobFate.KillProcess)
             Process.GetCurrentProcess().Kill();
-        await job.CompleteAsync(WriteAsync, options: null, cancellationToken);
+        await job.CompleteAsync(
+            job.Value.Fate switch
+            {
+                JobFate.Append => AppendAsync,
+                JobFate.Recur => transaction =>
+                    transaction.PutAsync(Occurrences.Append(job.Id, Guid.NewGuid()), "", cancellationToken),
+                _ => WriteAsync,
+            },
+            options: null,
+            cancellationToken
+        );
+
+        async Task AppendAsync(ITransaction transaction)
+        {
+            if (job is { Attempt: 1, Value.Number: var number } && number % 20 == 0)
+                throw new InvalidOperationException("made to fail");
+            var key = ListOf(job.Value.Number);
+            var list = await transaction.GetStringAsync(key, cancellationToken);
+            await transaction.PutAsync(key, $"{list}{job.Value.Number} ", cancellationToken);
+        }
 
         async Task WriteAsync(ITransaction transaction)
         {
