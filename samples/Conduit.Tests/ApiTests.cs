@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Http.Json;
 using System.Text.Json.Nodes;
+using TiKvActors.Client;
 
 public sealed class ApiTests(ClusterFixture fixture) : ConduitTest(fixture)
 {
@@ -38,6 +39,19 @@ public sealed class ApiTests(ClusterFixture fixture) : ConduitTest(fixture)
         Assert.Equal(HttpStatusCode.NoContent, (await ada.PostAsync($"/api/confirmations/{code}", null)).StatusCode);
         Assert.Equal(HttpStatusCode.NotFound, (await ada.PostAsync($"/api/confirmations/{code}", null)).StatusCode);
         Assert.Equal("ada@x.org", (await Db.UserByName.GetAsync(Transactions, "ada"))!.ConfirmedEmail);
+    }
+
+    [Fact]
+    public async Task Comment_enqueues_a_mail_in_the_sequence_of_the_author()
+    {
+        var ada = await StartAsync("ada");
+        await Db.CommentMails.PauseAsync(Transactions);
+        var article = await PublishAsync(ada, "1");
+        await ada.PostAsJsonAsync($"{article}/comments", new { comment = new { body = "first" } });
+
+        var mail = await Db.CommentMails.ScanAsync(Transactions, JobState.Waiting).SingleAsync();
+        Assert.Equal("first", mail.GetValue().Comment);
+        Assert.Equal($"{(await Db.UserByName.GetAsync(Transactions, "ada"))!.Id}", mail.Sequence);
     }
 
     [Fact]

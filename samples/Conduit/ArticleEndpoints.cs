@@ -120,6 +120,7 @@ class ArticleEndpoints(ITransactionClient transactions)
             var article = await FindAsync(transaction, slug);
             var comment = new Comment(id, article.Id, viewer.Id, body, DateTime.UtcNow);
             await Db.Comments.InsertAsync(transaction, comment);
+            await new CommentMail(article.Author, slug, body).EnqueueAsync(transaction);
             return new { comment = await viewer.ViewAsync(transaction, comment) };
         });
     }

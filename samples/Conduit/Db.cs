@@ -75,6 +75,9 @@ static class Db
         OnDelete.Cascade
     );
 
+    public static readonly TikvQueue<CommentMail> CommentMails = new("comment");
+    public static readonly TikvQueue<DailyReport> Reports = new("report");
+
     public static readonly TikvTable<Tag, string> Tags = new("tag", t => t.Name);
     public static readonly TikvTable<Secret, string> Secrets = new("secret", s => s.Name);
 

@@ -28,6 +28,9 @@ else
     builder.Services.AddTikvNode(builder.Configuration.GetSection("Tikv"));
 Tokens.AddTo(builder.Services);
 builder.Services.AddTikvWorker<WelcomeMail, WelcomeMailSender>(Db.Outbox).AddTikvExpiry(Db.Confirmations);
+builder.Services.AddTikvWorker<CommentMail, CommentMailSender>(Db.CommentMails);
+builder.Services.AddTikvWorker<DailyReport, DailyReporter>(Db.Reports);
+builder.Services.AddTikvRecurringJob(Db.Reports, "daily", "0 6 * * *", TimeZoneInfo.Utc, new DailyReport());
 builder.Services.AddAuthorization().AddCors();
 
 var app = builder.Build();
