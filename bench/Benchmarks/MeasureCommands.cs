@@ -23,6 +23,7 @@ internal static class MeasureCommands
             "Start a cluster and measure it",
             EtcdCommand.Create(),
             PostgresCommand.Create(),
+            DrainCommand.Create(),
             WatchBenchCommand.Create(),
             FailoverCommand.Create(),
             ManyRegionsCommand.Create(),

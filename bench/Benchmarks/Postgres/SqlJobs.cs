@@ -22,6 +22,17 @@ internal sealed class SqlJobs(NpgsqlDataSource pool) : IJobs
         await command.ExecuteNonQueryAsync(cancellation);
     }
 
+    public async Task FillAsync(int jobs, CancellationToken cancellation)
+    {
+        await using var command = pool.CreateCommand(
+            "INSERT INTO jobs (due, json) SELECT clock_timestamp(), $1 FROM generate_series(1, $2)"
+        );
+        command.CommandTimeout = 0;
+        command.Parameters.Add(new NpgsqlParameter<string> { TypedValue = JsonSerializer.Serialize(Mail.Sample) });
+        command.Parameters.Add(new NpgsqlParameter<int> { TypedValue = jobs });
+        await command.ExecuteNonQueryAsync(cancellation);
+    }
+
     public async Task EnqueueAsync(CancellationToken cancellation)
     {
         await using var command = pool.CreateCommand("INSERT INTO jobs (json) VALUES ($1)");
