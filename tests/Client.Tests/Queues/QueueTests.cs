@@ -175,6 +175,48 @@ public sealed class QueueTests : TableTestBase
             Assert.Single(await ClaimAsync());
         });
 
+    [Fact]
+    public void Dead_letters_of_a_sequence_are_retried_in_their_order() =>
+        Time.Run(async () =>
+        {
+            string[] ids = ["c", "a", "b"];
+            foreach (var id in ids)
+            {
+                await Client.RunAsync(t => _queue.EnqueueAsync(t, new(id), new() { Id = id, Sequence = "s" }));
+                var claim = Assert.Single(await ClaimAsync()).Claim;
+                await _queue.Store.ApplyAsync(
+                    Client,
+                    id,
+                    now => new JobEvent.Fail(claim, "", now, IsLast: true),
+                    default
+                );
+            }
+
+            Assert.Equal(3, await _queue.RetryDeadLettersAsync(Client));
+
+            foreach (var id in ids)
+            {
+                var job = Assert.Single(await ClaimAsync());
+                Assert.Equal(id, job.Id);
+                Assert.True(await CompleteAsync(job));
+            }
+        });
+
+    [Fact]
+    public void Sequence_waits_for_the_lease_of_a_running_job_that_is_cancelled() =>
+        Time.Run(async () =>
+        {
+            foreach (var id in new[] { "a", "b" })
+                await Client.RunAsync(t => _queue.EnqueueAsync(t, new(id), new() { Id = id, Sequence = "s" }));
+            Assert.Single(await ClaimAsync());
+
+            await Client.RunAsync(t => _queue.CancelAsync(t, "a"));
+
+            Assert.Empty(await ClaimAsync());
+            Time.Pass(_lease + TimeSpan.FromSeconds(1));
+            Assert.Equal("b", Assert.Single(await ClaimAsync()).Id);
+        });
+
     /// <summary>In Zurich, 2:30 is missing on 28 March 2027, and occurs twice on 31 October.</summary>
     [Theory]
     [InlineData("2027-03-27T00:00Z")]
@@ -362,6 +404,7 @@ public sealed class QueueTests : TableTestBase
             await RefusesAsync(new("a"), new() { Id = "" });
             await RefusesAsync(new("a"), new() { Replace = true });
             await RefusesAsync(new("a"), new() { Interval = _lease });
+            await RefusesAsync(new("a"), new() { Sequence = "s", Interval = -_lease });
             await RefusesAsync(new("a"), new() { Delay = _lease, At = DateTimeOffset.MaxValue });
 
             Task RefusesAsync(Mail mail, JobOptions? options) =>

@@ -35,6 +35,19 @@ internal sealed class JobSequences(QueueTable table)
         return (first.Id, from);
     }
 
+    /// <summary>Keeps a sequence's next job waiting until the handler of a cancelled one has noticed that.</summary>
+    public async Task HoldAsync(
+        ITransaction transaction,
+        string sequence,
+        DateTimeOffset leaseEnd,
+        CancellationToken cancellation
+    )
+    {
+        var stored = await transaction.GetAsync(KeyOf(sequence), cancellation).ConfigureAwait(false);
+        if (stored is null || TupleKey.FromBytes(stored).Get<DateTimeOffset>(0) < leaseEnd)
+            await transaction.PutAsync(KeyOf(sequence), new TupleKey(leaseEnd), cancellation).ConfigureAwait(false);
+    }
+
     /// <summary>Notes when the sequence's next attempt may start, because one of its jobs starts now.</summary>
     public Task NoteStartAsync(
         ITransaction transaction,

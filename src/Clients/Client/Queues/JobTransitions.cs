@@ -5,7 +5,7 @@ internal abstract record JobEvent
 {
     public sealed record Enqueue(JobRecord Job) : JobEvent;
 
-    /// <param name="Order">The new place of a dead letter or a successor in its sequence.</param>
+    /// <param name="Order">The place of the successor that a running job gets, in its sequence.</param>
     public sealed record Reschedule(DateTimeOffset Due, ulong Order) : JobEvent;
 
     public sealed record Cancel : JobEvent;
@@ -93,7 +93,6 @@ internal static class JobTransitions
         {
             { State: JobState.Running, Next: { } next } => job with { Next = next with { Due = later.Due } },
             { State: JobState.Running } => job with { Next = Repeat(job, later) },
-            { State: JobState.Dead, Sequence: not null } => Restart(job, later) with { Order = later.Order },
             _ => Restart(job, later),
         };
 
@@ -105,8 +104,8 @@ internal static class JobTransitions
         return happening switch
         {
             JobEvent.Renew renew => new(job with { LeaseEnd = renew.LeaseEnd }),
-            JobEvent.Fail { IsLast: true } last when next is null => new(Enter(job, JobState.Dead, last.Time)),
-            JobEvent.Fail { IsLast: true } last => new(next, SetAside(Enter(job, JobState.Dead, last.Time))),
+            JobEvent.Fail { IsLast: true } last when next is null => new(Bury(job, last.Time)),
+            JobEvent.Fail { IsLast: true } last => new(next, SetAside(Bury(job, last.Time))),
             JobEvent.Fail retry when job.Next is not { Replaces: true } => new(
                 Enter(job, JobState.Waiting, retry.Time)
             ),
@@ -119,6 +118,13 @@ internal static class JobTransitions
             _ => new(next),
         };
     }
+
+    /// <summary>The claims of a sequence have its order, so dead letters keep that when they are retried.</summary>
+    private static JobRecord Bury(JobRecord job, DateTimeOffset now) =>
+        Enter(job, JobState.Dead, now) with
+        {
+            Order = job.Sequence is null ? 0 : job.Claim,
+        };
 
     private static JobRecord SetAside(JobRecord dead) =>
         dead with

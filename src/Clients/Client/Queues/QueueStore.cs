@@ -214,6 +214,8 @@ internal sealed class QueueStore
             return false;
         if (happening is JobEvent.Complete)
             tables.Note = new Completion(Name, job!);
+        if (happening is JobEvent.Cancel && job is { Sequence: { } sequence, LeaseEnd: { } leaseEnd })
+            await _sequences.HoldAsync(transaction, sequence, leaseEnd, cancellation).ConfigureAwait(false);
         // A dead letter that is retried takes its id back, unless another job waits under it.
         if (change.Job is { Origin: { } origin, State: JobState.Waiting } retried)
         {

@@ -91,6 +91,8 @@ public sealed class TikvQueue<T>
             || (options is { Sequence: null } && options.Interval != TimeSpan.Zero)
         )
             throw new InvalidRequestException("Replace needs an Id, and an Interval needs a Sequence");
+        if (options?.Interval < TimeSpan.Zero)
+            throw new InvalidRequestException("the Interval of a job cannot be negative");
         var payload = transaction.Serializer.Serialize(job);
         if (payload.Length > MaxJobBytes)
             throw new InvalidRequestException(
