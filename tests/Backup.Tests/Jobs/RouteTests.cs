@@ -43,7 +43,16 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await FillAsync(client);
-        await client.Backups.CreateAsync(Location, new() { Name = "b", Keyspace = name });
+        // The client itself reads the files that may have the definitions of queues.
+        await client.Backups.CreateAsync(
+            Location,
+            new()
+            {
+                Name = "b",
+                Keyspace = name,
+                Start = "0",
+            }
+        );
         Directory.CreateDirectory($"{Location}-client/b");
         File.Copy($"{Location}/b/manifest.json", $"{Location}-client/b/manifest.json");
         using var onlyManifest = new BackupLocation(new LocalStorage($"{Location}-client"), address: $"{Location}");

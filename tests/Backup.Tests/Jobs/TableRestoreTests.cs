@@ -43,8 +43,7 @@ public sealed class TableRestoreTests(SharedPlayground cluster) : BackupTestBase
         await using var copy = new TikvClient($"{cluster.Endpoint},keyspace={name}-copy");
         foreach (var queue in queues)
             Assert.True((await queue.GetStatusAsync(copy.Transactions)).IsPaused);
-        Assert.Equal(2, notices.Count(notice => notice.Contains("tkv queue resume")));
-        Assert.Contains(notices, notice => notice.EndsWith($"tkv queue resume a --keyspace {name}-copy"));
+        Assert.Matches($": a, empty\\. .*tkv queue resume NAME --keyspace {name}-copy$", notices[^1]);
         await AssertMatchesAsync(options);
         await AssertMatchesAsync(new());
         await queues[0].ResumeAsync(copy.Transactions);

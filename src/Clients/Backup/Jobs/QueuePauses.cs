@@ -77,12 +77,13 @@ internal sealed class QueuePauses(List<(string Queue, TikvBytes Key)> keys)
     }
 
     /// <param name="place">The target of the section.</param>
-    public IEnumerable<string> NoticesFor(RowRange place) =>
-        keys.Select(pause => StoredTable.Escape(pause.Queue))
-            .Select(queue =>
-                $"queue {queue} is paused, because its jobs may have run since the backup. To run them, call its "
-                + $"ResumeAsync, or tkv queue resume {queue}{(place.Keyspace is { } name ? $" --keyspace {name}" : "")}"
-            );
+    /// <returns>Null if the restore has paused no queue.</returns>
+    public string? NoticeFor(RowRange place) =>
+        keys.Count == 0
+            ? null
+            : "these queues are paused, because their jobs may have run since the backup: "
+                + $"{string.Join(", ", keys.Select(pause => StoredTable.Escape(pause.Queue)))}. To run the jobs, call "
+                + $"ResumeAsync, or tkv queue resume NAME{(place.Keyspace is { } name ? $" --keyspace {name}" : "")}";
 
     private static bool Contains(RowRange range, TikvBytes key) =>
         RegionKeys.Contains(range.Start.Span, range.End.Span, range.RequestKeyOf(key.Span).Span);

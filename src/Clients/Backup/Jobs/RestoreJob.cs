@@ -183,7 +183,7 @@ internal sealed class RestoreJob
         };
         await job.RunAsync(plan, workers, cancellation);
         await policies.ListSkippedAsync(cancellation);
-        foreach (var notice in _sections.SelectMany(s => pauses[s].NoticesFor(PlaceOf(s.Range))))
+        foreach (var notice in _sections.Select(s => pauses[s].NoticeFor(PlaceOf(s.Range))).OfType<string>())
             _options.OnNotice?.Invoke(notice);
         return new RestoreResult(
             _manifest.ToInfo(_files.Name),
