@@ -6,7 +6,10 @@ namespace TiKvActors.Host.Tests;
 public sealed class CommandHelpTests
 {
     [Theory]
-    [InlineData("--help", @"\nRead and write:\n  raw +Read and write raw keys\n  txn .+\n  table .+\n  watch .+\n\n")]
+    [InlineData(
+        "--help",
+        @"\nRead and write:\n  raw +Read and write raw keys\n  txn .+\n  table .+\n  queue .+\n  watch .+\n\n"
+    )]
     [InlineData("ctl -h", @"\nMonitor:\n  top .+\n  diagnose (.*\n)+  --timeout <SECONDS> .+ \[default: 20\]\n")]
     [InlineData("ctl config --help", @"tkv ctl config <command>.+\n\nCommands:\n  show .+\n  set .+\n")]
     [InlineData("raw put --help", @"Arguments:\s+<KEY>")]

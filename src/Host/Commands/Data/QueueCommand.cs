@@ -26,7 +26,7 @@ internal static class QueueCommand
 
     private static readonly Option<string> _state = new Option<string>("--state")
     {
-        Description = "The state of the jobs",
+        Description = "The state of the jobs; waiting ones are the backlog and the scheduled jobs",
         DefaultValueFactory = _ => EnumNames.Of(JobState.Dead),
     }.AcceptOnlyFromAmong([.. Enum.GetValues<JobState>().Select(EnumNames.Of)]);
 
@@ -147,13 +147,14 @@ internal static class QueueCommand
             if (count == 0)
                 output.Message($"there are no {parsed.GetValue(_state)} jobs; --state chooses others");
             else if (!output.Json)
-                output.Table(["id", "time", "attempts", "job", "last error"], rows);
+                output.Table(["id", "sequence", "time", "attempts", "job", "last error"], rows);
         });
     }
 
     private static string[] RowOf(JobRecord job, string time) =>
         [
             StoredTable.Escape(job.Id),
+            StoredTable.Escape(job.Sequence ?? ""),
             time,
             $"{job.Attempts}",
             Shorten(KeyText.Escape(job.Value.AsSpan(0, Math.Min(job.Value.Length, 4 * MaxCellChars)))),

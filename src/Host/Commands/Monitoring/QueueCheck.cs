@@ -11,6 +11,7 @@ namespace TiKvActors.Host.Commands.Monitoring;
 internal static class QueueCheck
 {
     private const string Name = "queues";
+    private const int MaxQuoted = 5;
 
     /// <summary>Each keyspace needs a client of its own, and there may be thousands.</summary>
     private static readonly TimeSpan _timeLimit = TimeSpan.FromSeconds(5);
@@ -54,8 +55,12 @@ internal static class QueueCheck
             return null;
         var subject = FindingText.Count((ulong)found.Count, "queue");
         return FindingText
-            .Warning(Name, $"{subject} {(found.Count == 1 ? "needs" : "need")} attention", "see tkv queue --help")
-            .Quoting(found);
+            .Warning(
+                Name,
+                $"{subject} {(found.Count == 1 ? "needs" : "need")} attention",
+                "tkv queue list shows all of them"
+            )
+            .Quoting(found.Take(MaxQuoted));
     }
 
     private static async Task<List<string?>> ListKeyspacesAsync(AdminApi admin, CancellationToken cancellation)
