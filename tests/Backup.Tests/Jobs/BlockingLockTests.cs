@@ -17,7 +17,8 @@ public sealed class BlockingLockTests(SharedPlayground cluster) : BackupTestBase
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await FillAsync(client, KeyKinds.Transactional);
         var before = await ScanTransactionalAsync(client);
-        await LockAsync(client, name, letsReadersPass: false);
+        var startTs = await LockAsync(client, name, letsReadersPass: false);
+        Assert.Contains(await client.Admin.Mvcc.ListOldestLocksAsync(1000), held => held.Transaction == startTs);
         await using var hasty = await TikvClient.ConnectAsync(
             cluster.Endpoint,
             new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(4) }
@@ -54,7 +55,8 @@ public sealed class BlockingLockTests(SharedPlayground cluster) : BackupTestBase
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
     }
 
-    private static async Task LockAsync(TikvClient client, string keyspace, bool letsReadersPass)
+    /// <returns>The lock's transaction.</returns>
+    private static async Task<ulong> LockAsync(TikvClient client, string keyspace, bool letsReadersPass)
     {
         var key = await KeyInAsync(client, keyspace, "k100");
         var startTs = await client.Admin.GetTimestampAsync();
@@ -70,6 +72,6 @@ public sealed class BlockingLockTests(SharedPlayground cluster) : BackupTestBase
             LockTtl = (ulong)RequestLimits.MaxLockTtl.TotalMilliseconds,
         };
         await SendAsync(client, key, prewrite);
-        Assert.Contains(await client.Admin.Mvcc.ListOldestLocksAsync(1000), held => held.Transaction == startTs);
+        return startTs;
     }
 }
