@@ -24,9 +24,12 @@ internal static class QueueActions
             $"Retry {(id is null ? "all dead letters" : "a dead letter")} of {queue}",
             [$"{(id is null ? "Each one" : $"Job {StoredTable.Escape(id)}")} is due at once, with all its attempts."],
             async () =>
-                await control.RetryAsync(id) is var count && (count > 0 || id is null)
-                    ? $"Retried {Format.Count(count, "job")}."
-                    : throw Gone("It is no longer a dead letter, or a later job waits under its id.")
+            {
+                var count = await control.RetryAsync(id);
+                if (count == 0 && id is not null)
+                    throw Gone("It is no longer a dead letter, or a later job waits under its id.");
+                return $"Retried {Format.Count(count, "job")}.";
+            }
         );
     }
 
@@ -41,9 +44,12 @@ internal static class QueueActions
             $"Discard {(id is null ? "all dead letters" : "a job")} of {queue}",
             [$"{(id is null ? "Each one" : $"Job {StoredTable.Escape(id)}")} is deleted, and never runs again."],
             async () =>
-                await control.DiscardAsync(id, state) is var count && (count > 0 || id is null)
-                    ? $"Discarded {Format.Count(count, "job")}."
-                    : throw Gone($"The job is no longer {Format.Words(state)}.")
+            {
+                var count = await control.DiscardAsync(id, state);
+                if (count == 0 && id is not null)
+                    throw Gone($"The job is no longer {Format.Words(state)}.");
+                return $"Discarded {Format.Count(count, "job")}.";
+            }
         )
         {
             IsDestructive = true,

@@ -6,7 +6,7 @@ namespace TiKvActors.Client.Queues;
 /// <summary>Renews the claim of one attempt, without conflicting with its completion.</summary>
 internal sealed class JobLease(WorkerContext worker, JobRecord job)
 {
-    /// <summary>Held by whoever writes the job's record.</summary>
+    /// <summary>Keeps a renewal and the completion from writing the job's record at the same time.</summary>
     private readonly SemaphoreSlim _writing = new(1);
 
     private volatile bool _isExtended;

@@ -27,7 +27,7 @@ internal sealed class QueueTable
 
     public TikvTable<JobRecord, string> Jobs { get; }
 
-    /// <summary>By the state, the time at which that ends, and the size of the job.</summary>
+    /// <summary>Orders jobs by state, then by due time or lease end. Each entry also has the job's size.</summary>
     public TikvIndex<JobRecord> ByState { get; }
 
     public TikvIndex<JobRecord> BySequence { get; }

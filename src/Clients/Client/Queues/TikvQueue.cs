@@ -190,7 +190,7 @@ public sealed class TikvQueue<T>
         new QueueControl(Store, transactions, cancellationToken).SetPausedAsync(false);
 
     /// <summary>
-    /// For tests: runs one job after the other until none is waiting, without their delays. That includes retries, and
+    /// Runs the queue's jobs in a test, one at a time and without their delays. That includes retries, and
     /// the jobs that the handler enqueues. Failures end in dead letters, as with a worker's default options.
     /// </summary>
     /// <param name="limit">

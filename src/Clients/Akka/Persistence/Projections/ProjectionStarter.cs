@@ -97,7 +97,7 @@ internal sealed class ProjectionStarter(
             }
             catch (Exception e) when (e is NotSupportedException or NotImplementedException)
             {
-                // The handler has no model that it could clear.
+                // Such a handler counts as one without a model, so it is refused if a suspect has its tag.
                 return false;
             }
         }
