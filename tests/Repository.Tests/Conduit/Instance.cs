@@ -20,7 +20,9 @@ internal sealed class Instance(Releases releases, Release release, string cluste
         await Eventually.TrueAsync(() => HasExited || Output.Contains("Application started"), () => Output);
         Assert.False(HasExited, Output);
         _http.BaseAddress = new Uri(Regex.Match(Output, @"Now listening on: (\S+)").Groups[1].Value);
-        Assert.Equal("Healthy", await GetHealthAsync());
+        // One release has a pending index, which its health shows as soon as a request or a job has used the table.
+        string[] expected = Release == Release.Summary ? ["Healthy", "Degraded"] : ["Healthy"];
+        Assert.Contains(await GetHealthAsync(), expected);
     }
 
     public Task<string> GetHealthAsync() => _http.GetStringAsync("/health");
