@@ -134,7 +134,7 @@ internal sealed class PdState
             _copysets,
             _splits
         );
-        var merges = new MergeChecker(_splits.LowestLimits);
+        var merges = new MergeChecker();
         _schedulers = new SchedulerTable(config.Schedulers);
         _controller = new OperatorController(_cluster, _ids, _stores, Regions, _operators, views, boundaries, merges);
         _patrol = new RegionPatrol(views, _controller, merges, rules);

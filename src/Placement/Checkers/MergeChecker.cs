@@ -1,26 +1,24 @@
 using Google.Protobuf;
 using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Tables;
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Checkers;
 
 /// <summary>
-/// Determines whether a small region can merge into a neighbour. The region serves no requests briefly then, so it must
+/// Determines whether a quiet region can merge into a neighbour. The region serves no requests briefly then, so it must
 /// be worth it: the merged region must not be split again soon. Compare PD's pkg/schedule/checker/merge_checker.go.
 /// </summary>
-/// <param name="split">The lowest size at which a region may be split.</param>
-internal sealed class MergeChecker(RegionLimits split)
+internal sealed class MergeChecker
 {
     public const string Name = "merge-region";
 
-    /// <summary>The merged region's maximum size, as a fraction of the split size.</summary>
+    /// <summary>The merged region's maximum size, as a fraction of <see cref="SplitPolicy.MergeLimits"/>.</summary>
     private const double MaxPart = 0.75;
 
     /// <summary>
-    /// When each region was last split, was created by a split, or had its merge rolled back. Not durable.
+    /// When each region was last split, created by a split or busy, or had its merge rolled back. Not durable.
     /// </summary>
     private readonly Dictionary<ulong, TimeSpan> _postponedAt = [];
 
@@ -60,7 +58,7 @@ internal sealed class MergeChecker(RegionLimits split)
         var target = prefersLeft ? left : right;
         if (notLeft.Length > 0 && notRight.Length > 0)
             return SchedulerProposal.Nothing(
-                $"the region is small, but cannot merge. To the left: {notLeft}. To the right: {notRight}"
+                $"the region cannot merge. To the left: {notLeft}. To the right: {notRight}"
             );
         var goal = new OperatorGoal(
             info.Id,
@@ -91,7 +89,7 @@ internal sealed class MergeChecker(RegionLimits split)
                 || info.Statistics.ApproximateKeys > (ulong)config.MaxMergeRegionKeys
             )
         )
-            return "the region is not small: it has more than max-merge-region-size or max-merge-region-keys";
+            return "the region has more than max-merge-region-size or max-merge-region-keys";
         if (config.MergeScheduleLimit == 0)
             return "PD merges no regions, because merge-schedule-limit is 0";
         if (view.Stores.Uptime(view.Now) < config.SplitMergeInterval)
@@ -116,7 +114,7 @@ internal sealed class MergeChecker(RegionLimits split)
         if (info.IsBusy)
             return "it is busy";
         if (_postponedAt.TryGetValue(info.Id, out var at) && view.Now - at < view.Config.SplitMergeInterval)
-            return "it was split, or could not merge, less than split-merge-interval ago";
+            return "it was split or busy, or could not merge, less than split-merge-interval ago";
         if (info.Region.Peers.FirstOrDefault(p => !view.IsUp(p.StoreId)) is { } silent)
             return $"store {silent.StoreId} is not up";
         return "";
@@ -130,11 +128,17 @@ internal sealed class MergeChecker(RegionLimits split)
         if (view.IsBoundary(boundary))
             return $"the keys of region {target.Id} belong to another keyspace, are of another kind, "
                 + "or have another placement rule";
+        var split = view.Splits.MergeLimits;
         if (
             SizeOf(info) + SizeOf(target) > MaxPart * split.Bytes
             || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * split.Rows
         )
             return $"with region {target.Id} it would soon be split again";
+        if (
+            SizeOf(info) > SizeOf(target)
+            && !info.Region.StoreIds().Order().SequenceEqual(target.Region.StoreIds().Order())
+        )
+            return $"region {target.Id} is on other stores, and costs less to move";
         if (CheckReady(target, view) is { Length: > 0 } reason)
             return $"region {target.Id} is not ready: {reason}";
         if (view.CheckDiskSpace(info.Region, target.Region) is { Length: > 0 } full)

@@ -31,12 +31,16 @@ internal sealed class SplitPolicy(RegionLimits storeLimits, bool choosesSize)
 
     private readonly RegionLimits _storeLimits = storeLimits;
     private TimeSpan _confirmedAt;
+    private TimeSpan _raisedAt;
 
     /// <summary>The size at which regions are split now.</summary>
     public RegionLimits Limits { get; private set; } = storeLimits;
 
-    /// <summary>The lowest <see cref="Limits"/> that the cluster can get. Merges stay below them.</summary>
-    public RegionLimits LowestLimits { get; } = choosesSize ? storeLimits.AtMost(RegionLimits.Smallest) : storeLimits;
+    /// <summary>
+    /// Merges stay below these limits. They are half of the <see cref="Limits"/>, which may drop by that much at any
+    /// time, but at least the lowest ones. They rise only when the limits have lasted for split-merge-interval.
+    /// </summary>
+    public RegionLimits MergeLimits { get; private set; } = LowestOf(storeLimits, choosesSize);
 
     /// <summary>TiDB divides scans, statistics and index builds by regions, so it needs small ones.</summary>
     public bool HasTidb { get; set; }
@@ -48,10 +52,17 @@ internal sealed class SplitPolicy(RegionLimits storeLimits, bool choosesSize)
             return;
         // After a downgrade, a store would stop the writes of a large region until it has split it.
         var mayGrow = clusterVersion >= ClusterVersions.Second && !HasTidb;
-        var limits = mayGrow ? RegionLimits.Of(ChooseBytes(view)).AtMost(_storeLimits) : LowestLimits;
+        var limits = mayGrow
+            ? RegionLimits.Of(ChooseBytes(view)).AtMost(_storeLimits)
+            : LowestOf(_storeLimits, choosesSize);
         if (limits.Bytes < Limits.Bytes)
             _confirmedAt = view.Now + _confirmationTime;
+        // The limits may drop by far more when a store returns.
+        if (limits.Bytes > Limits.Bytes || view.Stores.All.Any(store => IsAbsent(store.Id, view)))
+            _raisedAt = view.Now;
         Limits = limits;
+        var half = RegionLimits.Of(Math.Max(limits.Bytes / 2, RegionLimits.Smallest.Bytes)).AtMost(_storeLimits);
+        MergeLimits = view.Now - _raisedAt >= view.Config.SplitMergeInterval ? half : half.AtMost(MergeLimits);
     }
 
     /// <returns>Null if the region stays whole.</returns>
@@ -68,6 +79,12 @@ internal sealed class SplitPolicy(RegionLimits storeLimits, bool choosesSize)
     /// <summary>Returns whether the region is so large that only its parts should move.</summary>
     public bool MustSplitFirst(TrackedRegion info, ClusterView view) => Exceeds(info, view, times: 2);
 
+    private static RegionLimits LowestOf(RegionLimits storeLimits, bool choosesSize) =>
+        choosesSize ? storeLimits.AtMost(RegionLimits.Smallest) : storeLimits;
+
+    private static bool IsAbsent(ulong storeId, ClusterView view) =>
+        !view.Stores.IsRemoved(storeId) && view.Stores.IsDown(storeId, view.Now);
+
     private static long ChooseBytes(ClusterView view)
     {
         var stores = view.UpStores.ToList();
@@ -77,7 +94,8 @@ internal sealed class SplitPolicy(RegionLimits storeLimits, bool choosesSize)
             .DefaultIfEmpty(ulong.MaxValue)
             .Min();
         var bytes = smallestDisk / RegionsPerDisk;
-        if (stores.Count > view.GeneralVoterFit.Wanted)
+        // A lone node wants no number of replicas, and has nothing to balance.
+        if (stores.Count > Math.Max(view.GeneralVoterFit.Wanted, 1))
             bytes = Math.Min(bytes, (ulong)view.MeanStoreSize / RegionsPerStore);
         // Powers of two change rarely, and each change makes leaders scan their regions again.
         return Math.Max(1L << BitOperations.Log2(bytes), RegionLimits.Smallest.Bytes);

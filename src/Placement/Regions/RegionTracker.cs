@@ -122,6 +122,9 @@ internal sealed class RegionTracker(
                     ? []
                     : [.. known.Region.Peers.Where(p => heartbeat.PendingPeerIds.Contains(p.Id))];
             regions.Report(known.Region.Id, leader, known.Term, heartbeat.Statistics, pending);
+            // A load that comes and goes would split the merged region again.
+            if (known.IsBusy)
+                merges.Postpone(known.Id, call.Now);
             if (controller.NextStep(known, call.Events, call.Now) is { } step)
                 call.Response.Steps.Add(step);
             else if (!known.HasLoad && !controller.NeedsStep(known, view))

@@ -29,9 +29,9 @@ internal sealed record SchedulingConfig
     /// A region with at most this size in bytes, and at most <see cref="MaxMergeRegionKeys"/> keys, merges into a
     /// neighbour.
     /// </summary>
-    public long MaxMergeRegionSize { get; init; } = 20L << 20;
+    public long MaxMergeRegionSize { get; init; } = 1L << 30;
 
-    public int MaxMergeRegionKeys { get; init; } = 200_000;
+    public int MaxMergeRegionKeys { get; init; } = 10_000_000;
 
     /// <summary>
     /// How long regions may not merge after a split. PD doesn't remember splits when it restarts, so no region merges

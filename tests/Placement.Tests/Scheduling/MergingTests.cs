@@ -45,9 +45,37 @@ public sealed class MergingTests
         );
         cluster.Run(TimeSpan.FromMinutes(59));
         Assert.Equal(2, cluster.RegionIds.Length);
-        Assert.Contains("it was split, or could not merge, less than split-merge-interval ago", Explain(cluster, 0));
+        Assert.Contains(
+            "it was split or busy, or could not merge, less than split-merge-interval ago",
+            Explain(cluster, 0)
+        );
         cluster.Run(TimeSpan.FromMinutes(2));
         Assert.Single(cluster.RegionIds);
+    }
+
+    [Fact]
+    public void Regions_stay_apart_between_bursts_of_load()
+    {
+        var cluster = new SimulatedCluster($"{ThreeStores} region 1 2 3 times=2");
+        var id = cluster.RegionIds[0];
+        for (var burst = 0; burst < 4; burst++)
+        {
+            cluster.SetReads(id, 5 << 20);
+            cluster.Run(TimeSpan.FromMinutes(2)).SetReads(id, 0);
+            Assert.Equal(2, cluster.Run(TimeSpan.FromMinutes(40)).RegionIds.Length);
+        }
+
+        Assert.Single(cluster.Run(TimeSpan.FromMinutes(40)).RegionIds);
+    }
+
+    [Fact]
+    public void Smaller_region_moves_to_the_stores_of_the_larger_one()
+    {
+        var cluster = new SimulatedCluster(
+            $"{ThreeStores}\nstore 4\nregion 1 2 3 size=50\nregion 2 3 4 size=5",
+            _atOnce
+        );
+        Assert.Equal("1:1 2:1 3:1", cluster.Run(TimeSpan.FromMinutes(2)).Peers);
     }
 
     [Theory]

@@ -24,6 +24,30 @@ public class SplitPolicyTests
     }
 
     [Fact]
+    public void Region_of_a_lone_node_stays_whole()
+    {
+        var cluster = new SimulatedCluster("split-size auto\nstore 1\nregion 1 size=3500").Run(_minutes);
+        Assert.Equal([3500ul], cluster.Sizes);
+    }
+
+    [Theory]
+    [InlineData(150, 1)]
+    [InlineData(800, 9)]
+    public void Quiet_regions_merge_while_they_are_well_below_the_limit(int size, int regions)
+    {
+        var cluster = Start($"region 1 2 3 size={size} times=9").Run(TimeSpan.FromHours(2));
+        Assert.Equal(regions, cluster.Sizes.Length);
+    }
+
+    [Fact]
+    public void Regions_stay_apart_while_a_store_is_down()
+    {
+        var cluster = Start("store 4\nregion 1 2 3 size=200 times=16").Run(TimeSpan.FromHours(2));
+        cluster.Kill(4);
+        Assert.Equal("1:16 2:16 3:16", cluster.Run(TimeSpan.FromHours(3)).Peers);
+    }
+
+    [Fact]
     public void Fourth_store_gets_its_share_of_a_single_region()
     {
         var cluster = Start("region 1 2 3 size=3200").Run(_minutes);
