@@ -10,6 +10,9 @@ internal sealed record StorageSettings
 
     public long BlockCacheBytes { get; init; } = 256 << 20;
 
+    /// <summary>The part of the block cache's memory that the record cache may take. Null: half.</summary>
+    public long? RecordCacheBytes { get; init; }
+
     public EngineSettings Data { get; init; } =
         new()
         {

@@ -27,6 +27,7 @@ internal static class StorageSettingsReader
             return new StorageSettings
             {
                 BlockCacheBytes = storage.Size("block-cache-size", min: 1 << 20, auto: budget.BlockCacheBytes),
+                RecordCacheBytes = internals.IsAuto("record-cache-size") ? null : internals.Size("record-cache-size"),
                 Data = new EngineSettings
                 {
                     WriteBufferBytes = data.Size("write-buffer-size", min: 64 << 10, auto: budget.WriteBufferBytes),

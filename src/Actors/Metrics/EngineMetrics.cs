@@ -53,14 +53,20 @@ internal sealed class EngineMetrics(Func<StoreEngines?> engines)
                 from family in engines()?.Data.Counters.ReadProperty("rocksdb.block-cache-usage").Take(1) ?? []
                 select new MetricSample(family.Value, ("db", "kv"), ("cf", "all"))
         );
+        metrics.Gauge(
+            "tikv.engine.record_cache_size_bytes",
+            "Memory of the cached values of transactional keys, which the block cache has given up",
+            () => engines() is { } open ? [new MetricSample(open.Data.Records.UsedBytes, ("db", "kv"))] : []
+        );
         metrics.CounterWithoutSuffix(
             "tikv.engine.cache_efficiency",
-            "Reads of the block cache: block_cache_hit and block_cache_miss",
+            "Reads of the caches: block_cache_hit, block_cache_miss, record_cache_hit and record_cache_miss",
             () =>
                 Tickers(
-                    ("block_cache_hit", "rocksdb.block.cache.hit"),
-                    ("block_cache_miss", "rocksdb.block.cache.miss")
-                )
+                        ("block_cache_hit", "rocksdb.block.cache.hit"),
+                        ("block_cache_miss", "rocksdb.block.cache.miss")
+                    )
+                    .Concat(RecordCacheReads())
         );
         metrics.CounterWithoutSuffix(
             "tikv.engine.flow_bytes",
@@ -88,6 +94,15 @@ internal sealed class EngineMetrics(Func<StoreEngines?> engines)
             engines()?.Journal.Statistics.Batches ?? 0
         );
     }
+
+    private IEnumerable<MetricSample> RecordCacheReads() =>
+        engines()?.Data.Records is { } records
+            ?
+            [
+                new(records.Hits, ("db", "kv"), ("type", "record_cache_hit")),
+                new(records.Misses, ("db", "kv"), ("type", "record_cache_miss")),
+            ]
+            : [];
 
     private IEnumerable<MetricSample> Property(string property, params (string, string)[] labels) =>
         from engine in Open

@@ -1,5 +1,6 @@
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage;
+using TiKvActors.Storage.Caching;
 using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Regions.Peers;
@@ -50,6 +51,17 @@ internal sealed class DeadlineSnapshot(
     public RegionLocalState? ReadRegionState(ulong regionId) => snapshot.ReadRegionState(regionId);
 
     public RaftApplyState? ReadApplyState(ulong regionId) => snapshot.ReadApplyState(regionId);
+
+    public CachedRecord? FindCached(ReadOnlySpan<byte> regionKey)
+    {
+        if (snapshot.FindCached(regionKey) is not { } cached)
+            return null;
+        Step();
+        Count(cached.Value.Span);
+        return cached;
+    }
+
+    public void Cache(ReadOnlySpan<byte> regionKey, CachedRecord record) => snapshot.Cache(regionKey, record);
 
     public void Dispose() { }
 

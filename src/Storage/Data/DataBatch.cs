@@ -3,6 +3,7 @@ using Google.Protobuf;
 using RocksDbSharp;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Storage.Caching;
 using TiKvActors.Storage.Engines;
 
 namespace TiKvActors.Storage.Data;
@@ -23,6 +24,9 @@ internal sealed class DataBatch(DataEngine engine) : IDataBatch
     /// <summary>The ranges of regions' rows that the batch deletes. May include ranges that were rolled back.</summary>
     internal List<(ColumnFamily Family, ByteString Start, ByteString End)> DeletedRanges { get; } = [];
 
+    /// <summary>What the record cache must forget. May include changes that were rolled back.</summary>
+    internal ChangedRows Changes { get; } = new();
+
     public int Count => Writes.Count();
 
     /// <summary>The size of the keys and values put since the last <see cref="Clear"/>, in bytes.</summary>
@@ -38,6 +42,7 @@ internal sealed class DataBatch(DataEngine engine) : IDataBatch
         Writes.Put(WithPrefix(family, regionKey, key), value, engine.Handle(family));
         if (rented is not null)
             ArrayPool<byte>.Shared.Return(rented);
+        Changes.Add(family, regionKey);
         PutBytes += regionKey.Length + value.Length;
     }
 
@@ -49,6 +54,7 @@ internal sealed class DataBatch(DataEngine engine) : IDataBatch
         Writes.Delete(WithPrefix(family, regionKey, key), engine.Handle(family));
         if (rented is not null)
             ArrayPool<byte>.Shared.Return(rented);
+        Changes.Add(family, regionKey);
     }
 
     /// <summary>
@@ -69,6 +75,7 @@ internal sealed class DataBatch(DataEngine engine) : IDataBatch
         if (order == 0)
             return;
         Writes.DeleteRange(from, to, engine.Handle(family));
+        Changes.AddRange(family, start, end);
         if (family != ColumnFamily.Meta)
             DeletedRanges.Add((family, ByteString.CopyFrom(start), ByteString.CopyFrom(end)));
     }
@@ -109,6 +116,7 @@ internal sealed class DataBatch(DataEngine engine) : IDataBatch
     {
         Writes.Clear();
         DeletedRanges.Clear();
+        Changes.Clear();
         PutBytes = 0;
     }
 

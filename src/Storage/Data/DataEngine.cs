@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using RocksDbSharp;
 using TiKvActors.Protocol;
+using TiKvActors.Storage.Caching;
 using TiKvActors.Storage.Engines;
 using TiKvActors.Storage.Raw;
 using TiKvActors.Storage.Sst;
@@ -103,6 +104,7 @@ internal sealed partial class DataEngine : IDataEngine
         Backlog = new CompactionBacklog(path, Counters);
         Space = new SstGarbageScanner(this, expiry);
         Pins = new PinnedSnapshots(this, options.Time);
+        Records = new RecordCache(options.Settings.RecordCacheBytes ?? cache.CapacityBytes / 2, cache.Lend);
     }
 
     public Staging Staging { get; }
@@ -117,6 +119,8 @@ internal sealed partial class DataEngine : IDataEngine
     public SstGarbageScanner Space { get; }
 
     public PinnedSnapshots Pins { get; }
+
+    public RecordCache Records { get; }
 
     /// <summary>Monitors the gets and cursors that may wait for the disk.</summary>
     public ReadWatchdog Reads { get; } = new();
@@ -172,7 +176,8 @@ internal sealed partial class DataEngine : IDataEngine
                 batch.DeletedRanges.Count == 0
                     ? null
                     : batch.DeletedRanges.ConvertAll(r => Space.Measure(r.Family, r.Start, r.End));
-            _db.Write(batch.Writes);
+            using (Records.BeginChange(batch.Changes))
+                _db.Write(batch.Writes);
             deleted?.ForEach(Space.NoteDeleted);
             Interlocked.Increment(ref _writes);
             FailPoints.Hit(FailPoints.DataWritten);
@@ -279,6 +284,7 @@ internal sealed partial class DataEngine : IDataEngine
     internal void Ingest(ColumnFamily family, params string[] files)
     {
         using var paths = new NativePaths(files);
+        using var change = Records.BeginChange(ChangedRows.All());
         Change(
             () =>
                 Native.Instance.rocksdb_ingest_external_file_cf(
@@ -330,6 +336,7 @@ internal sealed partial class DataEngine : IDataEngine
         _isClosed = true;
         _watch.Dispose();
         Reads.Dispose();
+        Records.Dispose();
         _watermark.Dispose();
         // Sync the log, so that even a power failure right after closing loses no writes.
         try

@@ -3,6 +3,7 @@ using Google.Protobuf;
 using RocksDbSharp;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Protocol.Rows;
+using TiKvActors.Storage.Caching;
 using TiKvActors.Storage.Engines;
 
 namespace TiKvActors.Storage.Data;
@@ -19,12 +20,14 @@ internal sealed class DataSnapshot : IDataSnapshot
     private readonly Snapshot _snapshot;
     private readonly SnapshotReadOptions _options;
     private readonly bool _onlyMemory;
+    private readonly long _cacheStamp;
     private int _disposed;
 
     internal DataSnapshot(DataEngine engine, bool onlyMemory)
     {
         _engine = engine;
         _onlyMemory = onlyMemory;
+        _cacheStamp = engine.Records.Stamp;
         _snapshot = engine.Db.CreateSnapshot();
         _options = NewReadOptions();
     }
@@ -61,6 +64,18 @@ internal sealed class DataSnapshot : IDataSnapshot
             if (rented is not null)
                 ArrayPool<byte>.Shared.Return(rented);
         }
+    }
+
+    public CachedRecord? FindCached(ReadOnlySpan<byte> regionKey)
+    {
+        ObjectDisposedException.ThrowIf(_disposed != 0, this);
+        return _engine.Records.Find(regionKey, _cacheStamp);
+    }
+
+    public void Cache(ReadOnlySpan<byte> regionKey, CachedRecord record)
+    {
+        ObjectDisposedException.ThrowIf(_disposed != 0, this);
+        _engine.Records.Add(regionKey, record, _cacheStamp);
     }
 
     /// <summary>Opens a cursor over the keys in [start, end). An empty end means no upper bound.</summary>

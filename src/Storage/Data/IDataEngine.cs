@@ -1,5 +1,6 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Storage.Caching;
 using TiKvActors.Storage.Sst;
 
 namespace TiKvActors.Storage.Data;
@@ -104,6 +105,12 @@ internal interface IDataSnapshot : IDisposable
 
     /// <inheritdoc cref="DataEngine.ReadRegionState"/>
     RaftApplyState? ReadApplyState(ulong regionId);
+
+    /// <summary>Returns the newest value that a transactional key has in this snapshot, if it is cached.</summary>
+    CachedRecord? FindCached(ReadOnlySpan<byte> regionKey) => null;
+
+    /// <summary>Offers the cache the newest value that a transactional key has in this snapshot.</summary>
+    void Cache(ReadOnlySpan<byte> regionKey, CachedRecord record) { }
 }
 
 /// <inheritdoc cref="RangeCursor"/>

@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Storage.Caching;
 using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Storage.Mvcc;
@@ -122,13 +123,37 @@ internal sealed partial class MvccReader(
             }
         }
 
-        var refusesNewer = view.Isolation == IsolationLevel.RccheckTs;
-        var writes = Seek(key, refusesNewer ? ulong.MaxValue : view.Timestamp);
+        return snapshot.FindCached(key) is { } cached && cached.NewestTs <= view.Timestamp
+            ? new MvccGetResult(cached.Value, cached.CommitTs)
+            : ReadCommitted(key, view);
+    }
+
+    private MvccGetResult ReadCommitted(ReadOnlySpan<byte> key, ReadView view)
+    {
+        var writes = Seek(key, ulong.MaxValue);
         if (!VersionSeeker.IsAt(writes, key))
             return MvccGetResult.Nothing;
-        if (refusesNewer && MvccKeys.TimestampOf(writes.Key) > view.Timestamp)
-            return MvccGetResult.Failed(view.NewerVersionError(key, MvccKeys.TimestampOf(writes.Key)));
-        return VersionSeeker.MoveToPut(writes, key, view.Timestamp, out var put)
+        var newest = MvccKeys.TimestampOf(writes.Key);
+        if (newest > view.Timestamp)
+        {
+            return view.Isolation == IsolationLevel.RccheckTs
+                ? MvccGetResult.Failed(view.NewerVersionError(key, newest))
+                : ReadAt(key, view.Timestamp);
+        }
+
+        // A GC fence hides a value only from some readers.
+        if (!VersionSeeker.MoveToPut(writes, key, ReadView.Latest, out var last))
+            return last.IsNewestFor(ReadView.Latest) ? MvccGetResult.Nothing : ReadAt(key, view.Timestamp);
+        var record = new CachedRecord(ReadValue(snapshot, key, last), MvccKeys.TimestampOf(writes.Key), newest);
+        if (view.FillsCache)
+            snapshot.Cache(key, record);
+        return new MvccGetResult(record.Value, record.CommitTs);
+    }
+
+    private MvccGetResult ReadAt(ReadOnlySpan<byte> key, ulong timestamp)
+    {
+        var writes = Seek(key, timestamp);
+        return VersionSeeker.IsAt(writes, key) && VersionSeeker.MoveToPut(writes, key, timestamp, out var put)
             ? new MvccGetResult(ReadValue(snapshot, key, put), MvccKeys.TimestampOf(writes.Key))
             : MvccGetResult.Nothing;
     }

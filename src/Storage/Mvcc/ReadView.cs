@@ -41,6 +41,7 @@ internal sealed class ReadView
     {
         Timestamp = timestamp;
         Isolation = context?.IsolationLevel ?? IsolationLevel.Si;
+        FillsCache = context?.NotFillCache != true;
         _isStale = context?.StaleRead == true;
         if (context is { ResolvedLocks.Count: > 0 })
             _resolved = context.ResolvedLocks.ToHashSet(SeededHashComparer.Instance);
@@ -51,6 +52,9 @@ internal sealed class ReadView
     public ulong Timestamp { get; }
 
     public IsolationLevel Isolation { get; }
+
+    /// <summary>False if the values that the reader gets should not be cached.</summary>
+    public bool FillsCache { get; }
 
     /// <summary>
     /// False if the reader ignores all locks. Isolation level RC always does. So does a stale read, because the

@@ -2,6 +2,7 @@ using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage;
+using TiKvActors.Storage.Caching;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Sst;
 
@@ -10,11 +11,17 @@ namespace TiKvActors.Simulation.Stores;
 /// <summary>
 /// A data engine that was opened on a <see cref="DataDisk"/>. It throws on each use after its process has exited.
 /// </summary>
-internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkBytes) : IDataEngine
+internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, StoreCluster cluster) : IDataEngine
 {
+    /// <summary>Snapshots may outlive their process.</summary>
+    ~SimEngine() => Records.Dispose();
+
+    /// <summary>Holds about 20 records, so that it also evicts.</summary>
+    public RecordCache Records { get; } = new(capacityBytes: 3 << 10, reserve: _ => { });
+
     public FailPoints FailPoints => failPoints;
 
-    public Staging Staging { get; } = new(disk.Staging, failPoints, chunkBytes);
+    public Staging Staging { get; } = new(disk.Staging, failPoints, cluster.ChunkBytes);
 
     public bool IsClosed { get; set; }
 
@@ -44,7 +51,8 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
                 Watches.ObserveRegion(local.Region);
         }
 
-        disk.Write(state);
+        using (Records.BeginChange(((Batch)batch).Changes))
+            disk.Write(state);
         Written?.Invoke(
             [.. ops.Where(o => o.RegionId != 0).Select(o => o.RegionId).Distinct()],
             [.. ops.Where(o => o.Put is not null).Select(o => o.Put!)]
@@ -62,7 +70,7 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
     public IDataSnapshot NewSnapshot()
     {
         CheckOpen();
-        return new DataStateSnapshot(disk.State);
+        return new CheckedCacheSnapshot(disk.State, this, cluster);
     }
 
     public RegionLocalState? ReadRegionState(ulong regionId) => Read().Regions.GetValueOrDefault(regionId);
@@ -100,6 +108,8 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
 
         public List<Op> Ops { get; } = [];
 
+        public ChangedRows Changes { get; } = new();
+
         public long PutBytes { get; private set; }
 
         public void Put(ColumnFamily family, ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> value)
@@ -114,6 +124,7 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
                     family == ColumnFamily.Write ? key : null
                 )
             );
+            Changes.Add(family, regionKey);
             PutBytes += regionKey.Length + value.Length;
         }
 
@@ -121,6 +132,7 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
         {
             var key = ByteString.CopyFrom(regionKey);
             Ops.Add(new Op(s => s.With(family, s[family].Without(key)), 0));
+            Changes.Add(family, regionKey);
         }
 
         public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
@@ -130,6 +142,7 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
             if (to.Length > 0 && from.AsSpan().SequenceCompareTo(to) > 0)
                 throw new ArgumentException("inverted range", nameof(end));
             Ops.Add(new Op(s => s.With(family, s[family].Without(from, to)), 0));
+            Changes.AddRange(family, start, end);
         }
 
         public void PutRegionState(RegionLocalState state) =>
@@ -161,6 +174,7 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
         public void Clear()
         {
             Ops.Clear();
+            Changes.Clear();
             PutBytes = 0;
         }
 

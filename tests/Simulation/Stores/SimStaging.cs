@@ -4,6 +4,7 @@ using Google.Protobuf;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Protocol.Rows;
 using TiKvActors.Storage;
+using TiKvActors.Storage.Caching;
 using TiKvActors.Storage.Sst;
 
 namespace TiKvActors.Simulation.Stores;
@@ -21,6 +22,9 @@ internal sealed class SimStaging(DataDisk disk) : IStagingDisk
 
     /// <summary>Reports violations.</summary>
     public Action<bool, Func<string>> Check { get; set; } = World.Check;
+
+    /// <summary>The cache of the engine that is open; null if none.</summary>
+    public RecordCache? Records { get; set; }
 
     public IReadOnlyList<StagingId> ListFolders() => [.. _folders.Keys];
 
@@ -69,7 +73,8 @@ internal sealed class SimStaging(DataDisk disk) : IStagingDisk
                 rows.Add(new KeyValue { Key = ByteString.CopyFrom(row.Key), Value = ByteString.CopyFrom(row.Value) });
         }
 
-        disk.Ingest(family, rows);
+        using (Records?.BeginChange(ChangedRows.All()))
+            disk.Ingest(family, rows);
     }
 
     public void Kill() => _deleted.Clear();

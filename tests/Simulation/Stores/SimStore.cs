@@ -160,11 +160,12 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         Data.Sync();
         Clock = new MonotonicClock(new SimTime(World, _clockRate));
         Data.Staging.Check = Cluster.Checker.Check;
-        Engine = new SimEngine(Data, FailPoints, Cluster.ChunkBytes)
+        Engine = new SimEngine(Data, FailPoints, Cluster)
         {
             Written = (regions, rows) => Cluster.Checker.ObserveWritten(this, regions, rows),
             Watches = Cluster.Watches,
         };
+        Data.Staging.Records = Engine.Records;
         Ranges = new RangeOwnership();
         Progress = new ReadProgressTable();
         Counters = new StoreCounters();

@@ -80,6 +80,7 @@ internal static class StoreProbes
         "operations: RawScanRequest",
         "peers destroyed",
         "peers failed",
+        "record cache: hits",
         "region error: EpochNotMatch",
         "region error: NotLeader",
         "region error: RegionNotFound",

@@ -38,9 +38,11 @@ internal sealed class CampaignRun : IAsyncDisposable
     }
 
     /// <summary>
-    /// The stores' settings. With little memory, their caches and write buffers fill early in the campaign.
+    /// The stores' settings. With little memory, their caches and write buffers fill early in the campaign. The
+    /// record cache evicts all the time.
     /// </summary>
-    public static IReadOnlyList<string> Settings { get; } = ["tikv.resources.memory=512MiB"];
+    public static IReadOnlyList<string> Settings { get; } =
+    ["tikv.resources.memory=512MiB", "tikv.internal.storage.record-cache-size=4KiB"];
 
     /// <returns>
     /// Completes after <see cref="CheckOptions.Duration"/>, when the calls that are in progress have ended.

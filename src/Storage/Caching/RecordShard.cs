@@ -1,0 +1,256 @@
+using System.Runtime.InteropServices;
+using Google.Protobuf;
+
+namespace TiKvActors.Storage.Caching;
+
+/// <summary>
+/// A part of a <see cref="RecordCache"/>: a hash table in native memory. When it is full, it admits only keys that were
+/// offered shortly before, so a scan evicts nothing. It evicts by the clock algorithm. Thread-safe.
+/// </summary>
+internal sealed unsafe class RecordShard(long capacityBytes) : IDisposable
+{
+    private const int MinBuckets = 16;
+
+    /// <summary>Limits the harm of keys that were chosen to collide.</summary>
+    private const int MaxChainLength = 8;
+
+    /// <summary>The memory of the allocator's header, and of up to two buckets.</summary>
+    private const int EntryOverheadBytes = 48;
+
+    /// <summary>A larger value takes longer to copy than to find in the engine.</summary>
+    private readonly long _maxEntryBytes = Math.Min(capacityBytes / 4, 32 << 10);
+    private readonly Lock _gate = new();
+
+    /// <summary>The number of the newest change of any key with the slot's hash.</summary>
+    private readonly long[] _lastChanges = new long[256];
+
+    /// <summary>Null until the first record is added. The length is a power of two.</summary>
+    private Bucket* _buckets;
+    private int _bucketCount;
+    private int _entryCount;
+    private int _hand;
+
+    private struct Bucket
+    {
+        public Entry* First;
+
+        /// <summary>The hash of the last key that the full shard has refused.</summary>
+        public ulong Refused;
+    }
+
+    /// <summary>The key and the value follow.</summary>
+    private struct Entry
+    {
+        public Entry* Next;
+        public ulong Hash;
+
+        /// <summary>Snapshots with at least this stamp have the value, unless a later range has changed it.</summary>
+        public long Stamp;
+        public ulong CommitTs;
+        public ulong NewestTs;
+        public int ValueBytes;
+        public ushort KeyBytes;
+        public bool WasRead;
+    }
+
+    public long UsedBytes { get; private set; }
+
+    public long Hits { get; private set; }
+
+    public long Misses { get; private set; }
+
+    /// <param name="ranges">Must have been read after the snapshot was taken.</param>
+    public CachedRecord? Find(ulong hash, ReadOnlySpan<byte> key, long stamp, ChangedRanges ranges)
+    {
+        lock (_gate)
+        {
+            var entry = FindValid(hash, key, stamp, ranges);
+            if (entry is null)
+            {
+                Misses++;
+                return null;
+            }
+
+            Hits++;
+            entry->WasRead = true;
+            return new CachedRecord(ByteString.CopyFrom(ValueOf(entry)), entry->CommitTs, entry->NewestTs);
+        }
+    }
+
+    public void Add(ulong hash, ReadOnlySpan<byte> key, CachedRecord record, long stamp)
+    {
+        var bytes = ChargeFor(key.Length, record.Value.Length);
+        if (bytes > _maxEntryBytes)
+            return;
+        lock (_gate)
+        {
+            if (LastChangeOf(hash) > stamp)
+                return;
+            if (_entryCount == _bucketCount)
+                Grow();
+            var bucket = BucketOf(hash);
+            if (!HasRoomFor(bucket, hash))
+                return;
+            if (UsedBytes + bytes > capacityBytes && bucket->Refused != hash)
+            {
+                bucket->Refused = hash;
+                return;
+            }
+
+            while (UsedBytes + bytes > capacityBytes)
+                AdvanceHand();
+            var entry = NewEntry(hash, key, record, stamp);
+            entry->Next = bucket->First;
+            bucket->First = entry;
+            _entryCount++;
+            UsedBytes += bytes;
+        }
+    }
+
+    /// <summary>Removes a key, and keeps snapshots without the change from adding it again.</summary>
+    public void Invalidate(ulong hash, long number)
+    {
+        lock (_gate)
+        {
+            LastChangeOf(hash) = Math.Max(LastChangeOf(hash), number);
+            var link = FindLink(hash);
+            if (link is not null)
+                Remove(link);
+        }
+    }
+
+    public void Dispose()
+    {
+        lock (_gate)
+        {
+            while (_entryCount > 0)
+                AdvanceHand();
+            NativeMemory.Free(_buckets);
+            _buckets = null;
+            _bucketCount = 0;
+        }
+    }
+
+    private static long ChargeFor(int keyBytes, int valueBytes) =>
+        (long)sizeof(Entry) + EntryOverheadBytes + keyBytes + valueBytes;
+
+    private static Span<byte> KeyOf(Entry* entry) => new(entry + 1, entry->KeyBytes);
+
+    private static Span<byte> ValueOf(Entry* entry) => new((byte*)(entry + 1) + entry->KeyBytes, entry->ValueBytes);
+
+    private static Entry* NewEntry(ulong hash, ReadOnlySpan<byte> key, CachedRecord record, long stamp)
+    {
+        var entry = (Entry*)NativeMemory.Alloc((nuint)(sizeof(Entry) + key.Length + record.Value.Length));
+        *entry = new Entry
+        {
+            Hash = hash,
+            Stamp = stamp,
+            CommitTs = record.CommitTs,
+            NewestTs = record.NewestTs,
+            ValueBytes = record.Value.Length,
+            KeyBytes = checked((ushort)key.Length),
+        };
+        key.CopyTo(KeyOf(entry));
+        record.Value.Span.CopyTo(ValueOf(entry));
+        return entry;
+    }
+
+    /// <summary>Returns false if the chain is too long, or has the hash. So no two entries have the same.</summary>
+    private static bool HasRoomFor(Bucket* bucket, ulong hash)
+    {
+        var length = 0;
+        for (var entry = bucket->First; entry is not null; entry = entry->Next)
+        {
+            if (entry->Hash == hash)
+                return false;
+            length++;
+        }
+
+        return length < MaxChainLength;
+    }
+
+    private ref long LastChangeOf(ulong hash) => ref _lastChanges[(hash >> 32) % (ulong)_lastChanges.Length];
+
+    private Bucket* BucketOf(ulong hash) => _buckets + (hash & (ulong)(_bucketCount - 1));
+
+    /// <returns>The pointer that leads to the entry with the hash; null if there is none.</returns>
+    private Entry** FindLink(ulong hash)
+    {
+        if (_entryCount == 0)
+            return null;
+        var link = &BucketOf(hash)->First;
+        while (*link is not null && (*link)->Hash != hash)
+            link = &(*link)->Next;
+        return *link is null ? null : link;
+    }
+
+    private Entry* FindValid(ulong hash, ReadOnlySpan<byte> key, long stamp, ChangedRanges ranges)
+    {
+        var link = FindLink(hash);
+        if (link is null)
+            return null;
+        var entry = *link;
+        if (entry->Stamp > stamp || !key.SequenceEqual(KeyOf(entry)))
+            return null;
+        if (ranges.Newest <= entry->Stamp)
+            return entry;
+        if (ranges.MayAffect(key, entry->Stamp))
+        {
+            Remove(link);
+            return null;
+        }
+
+        // Later hits needn't check the same ranges.
+        entry->Stamp = stamp;
+        return entry;
+    }
+
+    private void Remove(Entry** link)
+    {
+        var entry = *link;
+        *link = entry->Next;
+        _entryCount--;
+        UsedBytes -= ChargeFor(entry->KeyBytes, entry->ValueBytes);
+        NativeMemory.Free(entry);
+    }
+
+    /// <summary>Evicts the entries of the next bucket that were not read since the hand last passed it.</summary>
+    private void AdvanceHand()
+    {
+        _hand = (_hand + 1) % _bucketCount;
+        var link = &_buckets[_hand].First;
+        while (*link is not null)
+        {
+            if (!(*link)->WasRead)
+            {
+                Remove(link);
+                continue;
+            }
+
+            (*link)->WasRead = false;
+            link = &(*link)->Next;
+        }
+    }
+
+    private void Grow()
+    {
+        var old = _buckets;
+        var oldCount = _bucketCount;
+        var count = Math.Max(2 * oldCount, MinBuckets);
+        _buckets = (Bucket*)NativeMemory.AllocZeroed((nuint)count, (nuint)sizeof(Bucket));
+        _bucketCount = count;
+        for (var i = 0; i < oldCount; i++)
+        {
+            while (old[i].First is not null)
+            {
+                var entry = old[i].First;
+                old[i].First = entry->Next;
+                var bucket = BucketOf(entry->Hash);
+                entry->Next = bucket->First;
+                bucket->First = entry;
+            }
+        }
+
+        NativeMemory.Free(old);
+    }
+}
