@@ -55,16 +55,19 @@ internal sealed class RegionBatcher(RegionRouter router, CallEnvironment environ
     /// <param name="hasLargeResponses">
     /// True if responses may exceed the maximum size. A refused request is then split.
     /// </param>
+    /// <param name="maxKeys">The most items in a request; null for the usual limit.</param>
     public async Task RunAsync(
         Call call,
         IReadOnlyList<BatchKey> items,
         Func<Call, CachedRegion, IReadOnlyList<BatchKey>, Task<IReadOnlyList<BatchKey>>> send,
-        bool hasLargeResponses = false
+        bool hasLargeResponses = false,
+        int? maxKeys = null
     )
     {
         var slots = new SemaphoreSlim(environment.Limits.MaxParallelShares);
-        var planned = await PlanAsync(call, items, environment.Limits.MaxBatchRequests).ConfigureAwait(false);
-        await SendAllAsync(call, planned, environment.Limits.MaxBatchRequests).ConfigureAwait(false);
+        var limit = maxKeys ?? environment.Limits.MaxBatchRequests;
+        var planned = await PlanAsync(call, items, limit).ConfigureAwait(false);
+        await SendAllAsync(call, planned, limit).ConfigureAwait(false);
 
         async Task SendAllAsync(Call part, List<(CachedRegion Region, List<BatchKey> Items)> shares, int maxItems)
         {

@@ -120,6 +120,28 @@ public class TransactionTests
         Assert.True(Assert.IsType<PrewriteRequest>(Assert.Single(_cluster.KvRequests).Request).TryOnePc);
     }
 
+    [Theory]
+    [InlineData(4096, false, true)]
+    [InlineData(4097, false, false)]
+    [InlineData(1000, true, false)]
+    public async Task Thousands_of_keys_take_one_phase_unless_their_region_was_split(
+        int keys,
+        bool splits,
+        bool isOnePhase
+    )
+    {
+        await using var tikv = await _cluster.ConnectAsync();
+        await using var transaction = await tikv.Transactions.BeginAsync();
+        await transaction.GetAsync("0000");
+        for (var i = 0; i < keys; i++)
+            await transaction.PutAsync($"{i:D4}", "value");
+        if (splits)
+            _cluster.SplitTxn("0500");
+        await transaction.CommitAsync();
+        Assert.Equal(isOnePhase, !Sent<CommitRequest>().Any());
+        Assert.Equal(keys, await tikv.Transactions.CountAsync(KeyRange.All));
+    }
+
     [Fact]
     public async Task Primary_key_is_known_after_the_first_key_and_does_not_change()
     {

@@ -23,6 +23,9 @@ internal sealed class TwoPhaseCommitter
     private const int MaxAsyncCommitKeys = 256;
     private const int MaxAsyncCommitKeyBytes = 4096;
 
+    /// <summary>One phase takes the keys of this many requests, because it saves two of the three writes of each.</summary>
+    private const int OnePhaseBatches = 32;
+
     /// <summary>A check of more keys than this may outlast a short lock.</summary>
     private const int ManyReads = 10_000;
 
@@ -53,6 +56,7 @@ internal sealed class TwoPhaseCommitter
     private readonly Action<ByteString> _onWait;
     private readonly bool _hasFewKeys;
     private readonly bool _fitsAsyncCommit;
+    private readonly bool _fitsOnePhase;
 
     /// <summary>True if the prewrite itself may commit the transaction, at a timestamp that a store chooses.</summary>
     private readonly bool _mayCommitInPrewrite;
@@ -112,7 +116,8 @@ internal sealed class TwoPhaseCommitter
 
         _hasFewKeys = keys.Count <= MaxAsyncCommitKeys && keyBytes <= MaxAsyncCommitKeyBytes;
         _fitsAsyncCommit = _hasFewKeys && check is null;
-        _mayCommitInPrewrite = _fitsAsyncCommit || FitsOnePhase();
+        _fitsOnePhase = FitsOnePhase();
+        _mayCommitInPrewrite = _fitsAsyncCommit || _fitsOnePhase;
     }
 
     /// <summary>The commit honors its lease; null if there is none.</summary>
@@ -164,7 +169,7 @@ internal sealed class TwoPhaseCommitter
                 _maxCommitTs = Math.Min(_minCommitTs + _maxCommitTsLead, deadline - 1);
             // Write the primary lock first. A client that finds another lock of this transaction looks for the primary
             // lock. If there is none, the client finally rolls the transaction back.
-            var isPrimaryFirst = heartBeat is not null && _items.Count > 1;
+            var isPrimaryFirst = heartBeat is not null && _items.Count > 1 && !_fitsOnePhase;
             if (isPrimaryFirst)
                 await _context
                     .Batches.RunAsync(prewrite, _items.FindAll(IsPrimary), PrewriteAsync)
@@ -173,7 +178,8 @@ internal sealed class TwoPhaseCommitter
                 .Batches.RunAsync(
                     prewrite,
                     isPrimaryFirst ? _items.FindAll(item => !IsPrimary(item)) : _items,
-                    PrewriteAsync
+                    PrewriteAsync,
+                    maxKeys: _fitsOnePhase ? _items.Count : null
                 )
                 .ConfigureAwait(false);
         }
@@ -196,7 +202,8 @@ internal sealed class TwoPhaseCommitter
 
     /// <summary>Returns whether one request to one region seems to hold all writes, and the reads to check.</summary>
     private bool FitsOnePhase() =>
-        !IsLarge
+        _bytes <= _context.Options.MaxBatchBytes
+        && _items.Count <= (long)OnePhaseBatches * _context.Options.MaxBatchRequests
         && _check is null or { HasFewPointReads: true }
         && _context.Router.Cache.Find(_primary) is { } region
         && _check?.IsWithin(region) != false
