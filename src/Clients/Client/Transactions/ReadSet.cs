@@ -12,7 +12,6 @@ internal sealed class ReadSet(long maxBytes)
     /// <summary>The estimated memory of a range, in addition to its bounds.</summary>
     private const int RangeOverheadBytes = 200;
 
-    private const int MaxUnsortedKeys = 256;
     private const int MaxFirstScans = 16;
 
     /// <summary>Ranges that overlap are equal, so that a search finds them.</summary>
@@ -35,6 +34,7 @@ internal sealed class ReadSet(long maxBytes)
     /// <summary>The transaction's first scans, even if they have ended.</summary>
     private readonly List<ScanProgress> _firstScans = [];
     private long _bytes;
+    private long _unsortedBytes;
 
     /// <summary>The number of reads of single keys, and of pairs that scans have returned.</summary>
     public long KeysRead { get; private set; }
@@ -45,7 +45,8 @@ internal sealed class ReadSet(long maxBytes)
     {
         KeysRead++;
         _unsorted.Add(key);
-        if (_unsorted.Count == MaxUnsortedKeys)
+        _unsortedBytes += 2 * key.Length + RangeOverheadBytes;
+        if (_unsortedBytes > maxBytes / 8)
             Sort();
     }
 
@@ -106,6 +107,7 @@ internal sealed class ReadSet(long maxBytes)
         _ranges.Clear();
         _scans.Clear();
         _unsorted.Clear();
+        _unsortedBytes = 0;
     }
 
     private void Sort()
@@ -113,6 +115,7 @@ internal sealed class ReadSet(long maxBytes)
         foreach (var key in _unsorted)
             Add(ReadRange.Of(key));
         _unsorted.Clear();
+        _unsortedBytes = 0;
     }
 
     private void Insert(ReadRange range)
