@@ -1,7 +1,9 @@
 using System.Globalization;
+using Google.Protobuf;
 using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Common;
+using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Client.Tables;
 
@@ -15,6 +17,7 @@ namespace TiKvActors.Client.Tables;
 internal sealed record TableSummary(StoredTable Table, long? Records, bool HasMoreRecords, long? RegionBytes)
 {
     private const int MaxCountedKeys = 100_000;
+    private const int MaxParallelCounts = 8;
 
     /// <summary>Stores can't tell the records of partitions from index entries, so the client reads the keys.</summary>
     private const int MaxScannedKeys = 10_000;
@@ -50,17 +53,28 @@ internal sealed record TableSummary(StoredTable Table, long? Records, bool HasMo
     {
         using var snapshot = await client.Transactions.SnapshotAsync(cancellation).ConfigureAwait(false);
         var tables = StoredTable.ListAsync(StoredTable.ReaderOf(snapshot), KeyRange.All, cancellation);
-        var summaries = new List<TableSummary>();
-        var hasSizes = !client.Connection.Pd.IsTikv;
+        var regions = await ListRegionsAsync(client, cancellation).ConfigureAwait(false);
+        var starts = regions?.ConvertAll(region => region.Region.StartKey);
+        var summaries = new List<Task<TableSummary>>();
         await foreach (var table in tables.ConfigureAwait(false))
         {
-            var (records, hasMore) = await CountAsync(snapshot, table, cancellation).ConfigureAwait(false);
-            var bytes = hasSizes ? await SumRegionsAsync(client, table, cancellation).ConfigureAwait(false) : null;
-            hasSizes = bytes is not null;
-            summaries.Add(new TableSummary(table, records, hasMore, bytes));
+            summaries.Add(DescribeAsync(table));
+            if (summaries.Count >= MaxParallelCounts)
+                await summaries[^MaxParallelCounts].ConfigureAwait(false);
         }
 
-        return summaries;
+        return [.. await Task.WhenAll(summaries).ConfigureAwait(false)];
+
+        async Task<TableSummary> DescribeAsync(StoredTable table)
+        {
+            var (records, hasMore) = await CountAsync(snapshot, table, cancellation).ConfigureAwait(false);
+            if (regions is null)
+                return new TableSummary(table, records, hasMore, RegionBytes: null);
+            var (start, end) = RegionKeysOf(client, TableKeys.RangeOf(table.Name));
+            var first = Math.Max(KeyRanges.LowerBound(starts!, KeyRanges.After(start).Span) - 1, 0);
+            var own = regions[first..KeyRanges.LowerBound(starts!, end.Span)];
+            return new(table, records, hasMore, own.Sum(region => (long)(region.Statistics?.ApproximateSize ?? 0)));
+        }
     }
 
     private static async Task<(long? Records, bool HasMore)> CountAsync(
@@ -84,30 +98,33 @@ internal sealed record TableSummary(StoredTable Table, long? Records, bool HasMo
         return (keys.Count(records.Section.Contains), keys.Count == MaxScannedKeys);
     }
 
-    private static async Task<long?> SumRegionsAsync(
-        TikvClient client,
-        StoredTable table,
-        CancellationToken cancellation
-    )
+    private static (ByteString Start, ByteString End) RegionKeysOf(TikvClient client, KeyRange range)
     {
         var keys = client.Connection.TxnKeys;
-        var range = TableKeys.RangeOf(table.Name);
-        var request = new ListRegionsRequest
-        {
-            StartKey = keys.ToRegionKey(keys.ToRequestStart(range.Start.Span)),
-            EndKey = keys.ToRegionKey(keys.ToRequestEnd(range.End.Span)),
-        };
+        return (
+            keys.ToRegionKey(keys.ToRequestStart(range.Start.Span)),
+            keys.ToRegionKey(keys.ToRequestEnd(range.End.Span))
+        );
+    }
+
+    /// <returns>The regions of all tables, in the order of their keys; null if PD doesn't tell their sizes.</returns>
+    private static async Task<List<RegionStatus>?> ListRegionsAsync(TikvClient client, CancellationToken cancellation)
+    {
+        if (client.Connection.Pd.IsTikv)
+            return null;
+        var (start, end) = RegionKeysOf(client, StoredTable.AllKeys);
+        var request = new ListRegionsRequest { StartKey = start, EndKey = end };
         try
         {
-            var bytes = 0L;
+            var regions = new List<RegionStatus>();
             while (true)
             {
                 var page = await client
                     .Connection.AskPdAsync<ListRegionsResponse>("listing the regions", request.Clone, cancellation)
                     .ConfigureAwait(false);
-                bytes += page.Regions.Sum(region => (long)(region.Statistics?.ApproximateSize ?? 0));
+                regions.AddRange(page.Regions);
                 if (!page.HasMore)
-                    return bytes;
+                    return regions;
                 request.StartKey = page.Regions[^1].Region.EndKey;
             }
         }
