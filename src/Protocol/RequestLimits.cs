@@ -11,6 +11,9 @@ internal static class RequestLimits
     /// <summary>The maximum size of a user key.</summary>
     public const int MaxKeyBytes = 8 * 1024;
 
+    /// <summary>The highest limit of a scan without a timestamp.</summary>
+    public const int MaxLatestScanRows = 256;
+
     /// <summary>The maximum size of one replicated command: keys and values together.</summary>
     public const int MaxEntryBytes = 8 * 1024 * 1024;
 

@@ -137,6 +137,15 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// <summary>Set by the peer: its applied index. The snapshot that the request reads may be ahead of it.</summary>
     public ulong AppliedIndex { get; set; }
 
+    /// <summary>True if the request also reads keys that its rows name. It doesn't wait for their commits.</summary>
+    public virtual bool MapsKeys => false;
+
+    /// <summary>
+    /// Set by the leader if the request <see cref="MapsKeys"/>: the keys of the commits at or below
+    /// <see cref="FenceTs"/> that were in progress when it arrived. The snapshot may lack their values.
+    /// </summary>
+    public IReadOnlyList<SortedKeys> PendingCommits { get; set; } = [];
+
     /// <summary>True if the request reads only data that was committed at or below <see cref="ReadTs"/>.</summary>
     public virtual bool IsOfSnapshot => false;
 

@@ -24,6 +24,9 @@ internal sealed partial class FakeCluster
     /// <summary>Whether stores send responses of any size, as those of TiKV do.</summary>
     public bool IgnoresResponseLimits { get; set; }
 
+    /// <summary>False if stores ignore mappings and the fences of scans, as those of cluster version 2 do.</summary>
+    public bool MapsKeys { get; set; } = true;
+
     /// <summary>The size of the responses to batch gets and scans so far.</summary>
     public long SentBytes { get; set; }
 
@@ -138,6 +141,11 @@ internal sealed partial class FakeCluster
     private IRegionResponse ExecuteTransactional(Region region, IRegionRequest request) =>
         request switch
         {
+            GetRequest { Mapping: not null } r when MapsKeys => Read(region, scope => new KvGet(
+                r,
+                TimeSpan.MaxValue,
+                scope
+            )),
             GetRequest r => Get(r),
             BatchGetRequest r => Limit(
                 r,
@@ -149,6 +157,21 @@ internal sealed partial class FakeCluster
                 TimeSpan.MaxValue,
                 scope
             )),
+            ScanRequest r when MapsKeys && KvLatestScan.AppliesTo(r) => Limit(
+                r,
+                Read(region, scope => new KvLatestScan(
+                    r,
+                    TimeSpan.MaxValue,
+                    scope with
+                    {
+                        MaxResponseBytes = (int)r.Context.MaxResponseBytes,
+                    }
+                ))
+            ),
+            ScanRequest { Mapping: not null } r when MapsKeys => Limit(
+                r,
+                Read(region, scope => new KvScan(r, TimeSpan.MaxValue, scope))
+            ),
             ScanRequest r => Limit(r, Scan(region, r)),
             ScanLockRequest r => Read(region, scope => new KvScanLock(r, TimeSpan.MaxValue, scope)),
             CheckReadsRequest r => Read(region, scope => new CheckReads(r, TimeSpan.MaxValue, scope)),
@@ -172,8 +195,9 @@ internal sealed partial class FakeCluster
         Assert.Null(read.CheckKeys(region));
         if (read.FenceTs != ulong.MaxValue)
             _maxTs = Math.Max(_maxTs, read.FenceTs);
-        read.Execute(new DataStateSnapshot(_rows.State), region, new MonotonicClock(TimeProvider.System));
-        return (IRegionResponse)reply.Response!;
+        while (reply.Response is null)
+            read.Execute(new DataStateSnapshot(_rows.State), region, new MonotonicClock(TimeProvider.System));
+        return (IRegionResponse)reply.Response;
     }
 
     private GetResponse Get(GetRequest r)

@@ -27,6 +27,31 @@ public sealed class TupleKeyTests
     }
 
     [Fact]
+    public void Parts_are_found_in_any_bytes_as_they_are_decoded()
+    {
+        byte[] codes = [0, 0, 0, 1, 2, 5, 5, 0x0B, 0x13, 0x14, 0x15, 0x1D, 0x20, 0x26, 0x30, 0xFE, 0xFF];
+        var random = new Random(1);
+        var named = 0;
+        for (var i = 0; i < 200_000; i++)
+        {
+            var bytes = random.GetItems(codes, random.Next(9));
+            var parts = TupleEncoding.TryReadParts(bytes);
+            Assert.Equal(parts is not null, TupleEncoding.IsWellFormed(bytes));
+            var name = MappedKeys.NameIn(bytes, value: []);
+            var expected = parts?.LastOrDefault() is List<object?> last && !last.Contains(null) ? last : [];
+            Assert.Equal(expected, TupleEncoding.TryReadParts(name));
+            named += name.IsEmpty ? 0 : 1;
+            if (parts is null)
+                continue;
+            Assert.Equal(parts.Contains(null), TupleEncoding.HasNull(bytes));
+            Assert.Equal(bytes.Length, TupleEncoding.LengthOfParts(bytes, (uint)parts.Count));
+            Assert.Equal(-1, TupleEncoding.LengthOfParts(bytes, (uint)parts.Count + 1));
+        }
+
+        Assert.InRange(named, 100, int.MaxValue);
+    }
+
+    [Fact]
     public void Keys_sort_as_their_parts_do()
     {
         var huge = BigInteger.Pow(2, 100);

@@ -366,9 +366,7 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
             return;
         }
 
-        // An older store could get the retry of such a commit, and would not report that it has happened.
-        if (message is PrewriteRequest { ValidatedReads: not null } early && _version.Current < ClusterVersions.Second)
-            early.ValidatedReads = null;
+        RemoveNewerFeatures(message);
         var (request, refusal) = _factory.Create(message, deadline, scope);
         // Refuse a safe point above PD's: GC would remove versions that other clients still read, and this cannot be
         // undone.
@@ -394,6 +392,25 @@ internal sealed class RequestGateway(TikvSettings settings, NodeState node) : Un
         request.Timeline = timeline;
         if (store.Keys.ApiVersion != APIVersion.V1 || _firstWrites.Admit(message, request, scope, store))
             Submit(request);
+    }
+
+    /// <summary>Clears the fields that the cluster's version doesn't have yet. Clients notice that, and fall back.</summary>
+    private void RemoveNewerFeatures(IRegionRequest message)
+    {
+        switch (message)
+        {
+            // An older store could get the retry of such a commit, and would not report that it has happened.
+            case PrewriteRequest prewrite when _version.Current < ClusterVersions.Second:
+                prewrite.ValidatedReads = null;
+                break;
+            case GetRequest get when _version.Current < ClusterVersions.Third:
+                get.Mapping = null;
+                break;
+            case ScanRequest scan when _version.Current < ClusterVersions.Third:
+                scan.Mapping = null;
+                scan.FenceTs = 0;
+                break;
+        }
     }
 
     /// <summary>

@@ -201,7 +201,12 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
                 },
                 maxResponseBytes
             ),
-            ScanRequest m => await ScanAsync(call, m, () => new ScanRequest(m) { CountLimit = 0 }, maxResponseBytes),
+            ScanRequest m => await ScanAsync(
+                call,
+                m,
+                () => new ScanRequest(m) { CountLimit = 0, FenceTs = 0 },
+                maxResponseBytes
+            ),
             UnsafeDestroyRangeRequest m => await DestroyRangeAsync(call, m),
             _ => RequestScope.Fail(
                 request,

@@ -13,24 +13,25 @@ internal static class TupleEncoding
 {
     public const byte StringCode = 0x02;
 
-    private const byte NullCode = 0x00;
-    private const byte BytesCode = 0x01;
-    private const byte NestedCode = 0x05;
+    public const byte NullCode = 0x00;
+    public const byte BytesCode = 0x01;
+    public const byte NestedCode = 0x05;
 
     /// <summary>The code of 0. That of other integers differs from it by their number of bytes, up to eight.</summary>
-    private const byte ZeroCode = 0x14;
-    private const int MaxShortInteger = 8;
+    public const byte ZeroCode = 0x14;
+    public const int MaxShortInteger = 8;
 
     /// <summary>The codes of longer integers differ by this much. A byte with their length follows.</summary>
-    private const int LongIntegerDistance = 9;
-    private const byte FloatCode = 0x20;
-    private const byte DoubleCode = 0x21;
-    private const byte FalseCode = 0x26;
-    private const byte TrueCode = 0x27;
-    private const byte GuidCode = 0x30;
+    public const int LongIntegerDistance = 9;
+    public const byte FloatCode = 0x20;
+    public const byte DoubleCode = 0x21;
+    public const byte FalseCode = 0x26;
+    public const byte TrueCode = 0x27;
+    public const byte GuidCode = 0x30;
+    public const int GuidBytes = 16;
 
     /// <summary>Follows a zero byte that doesn't end a string or nested tuple.</summary>
-    private const byte Escape = 0xFF;
+    public const byte Escape = 0xFF;
 
     /// <summary>Keeps the stack small, whatever bytes a key has.</summary>
     public const int MaxDepth = 32;
@@ -38,10 +39,10 @@ internal static class TupleEncoding
     /// <exception cref="ArgumentException">A part cannot be encoded.</exception>
     public static byte[] Encode(List<object?> parts)
     {
-        var bytes = new List<byte>();
+        var writer = new TupleWriter(stackalloc byte[TupleWriter.UsualBytes]);
         foreach (var part in parts)
-            Write(bytes, part, depth: 0);
-        return [.. bytes];
+            writer.Write(part);
+        return writer.ToArray();
     }
 
     /// <exception cref="FormatException">The bytes are not what <see cref="Encode"/> writes.</exception>
@@ -96,7 +97,8 @@ internal static class TupleEncoding
         };
     }
 
-    private static BigInteger? ToInteger(object? part) =>
+    /// <returns>Null unless the part is an integer.</returns>
+    public static BigInteger? ToInteger(object? part) =>
         part switch
         {
             sbyte number => (BigInteger)number,
@@ -115,84 +117,95 @@ internal static class TupleEncoding
             _ => null,
         };
 
-    // ---- writing
-
-    private static void Write(List<byte> to, object? part, int depth)
-    {
-        switch (part)
-        {
-            case null:
-                to.AddRange(depth == 0 ? [NullCode] : [NullCode, Escape]);
-                break;
-            case byte[] bytes:
-                WriteEscaped(to, BytesCode, bytes);
-                break;
-            case string text:
-                WriteEscaped(to, StringCode, KeyText.StrictUtf8.GetBytes(text));
-                break;
-            case List<object?> when depth == MaxDepth:
-                throw new ArgumentException($"tuples can be nested {MaxDepth} deep");
-            case List<object?> nested:
-                to.Add(NestedCode);
-                nested.ForEach(inner => Write(to, inner, depth + 1));
-                to.Add(0);
-                break;
-            case float number:
-                var four = new byte[sizeof(float)];
-                BinaryPrimitives.WriteSingleBigEndian(four, number);
-                WriteFloat(to, FloatCode, four);
-                break;
-            case double number:
-                var eight = new byte[sizeof(double)];
-                BinaryPrimitives.WriteDoubleBigEndian(eight, number);
-                WriteFloat(to, DoubleCode, eight);
-                break;
-            case bool flag:
-                to.Add(flag ? TrueCode : FalseCode);
-                break;
-            case Guid id:
-                to.AddRange([GuidCode, .. id.ToByteArray(bigEndian: true)]);
-                break;
-            default:
-                WriteInteger(to, ToInteger(part) ?? throw new ArgumentException($"a tuple cannot hold {part}"));
-                break;
-        }
-    }
-
-    private static void WriteEscaped(List<byte> to, byte code, byte[] content)
-    {
-        to.Add(code);
-        foreach (var range in content.AsSpan().Split((byte)0))
-        {
-            if (range.Start.Value > 0)
-                to.Add(Escape);
-            to.AddRange(content.AsSpan(range));
-            to.Add(0);
-        }
-    }
-
-    /// <summary>Negative numbers have their length and digits inverted, so that larger magnitudes sort first.</summary>
-    private static void WriteInteger(List<byte> to, BigInteger number)
-    {
-        var digits = number.IsZero ? [] : BigInteger.Abs(number).ToByteArray(isUnsigned: true, isBigEndian: true);
-        if (digits.Length > byte.MaxValue)
-            throw new ArgumentException($"an integer in a tuple can have {byte.MaxValue} bytes");
-        var isLong = digits.Length > MaxShortInteger;
-        to.Add((byte)(ZeroCode + number.Sign * (isLong ? LongIntegerDistance : digits.Length)));
-        byte[] content = isLong ? [(byte)digits.Length, .. digits] : digits;
-        to.AddRange(number.Sign < 0 ? Inverted(content) : content);
-    }
-
-    /// <summary>Inverts the sign of a positive number, and all bits of a negative one.</summary>
-    private static void WriteFloat(List<byte> to, byte code, byte[] bits)
-    {
-        to.Add(code);
-        to.AddRange(bits[0] < 0x80 ? WithOtherSign(bits) : Inverted(bits));
-    }
-
     private static byte[] WithOtherSign(ReadOnlySpan<byte> bits) => [(byte)(bits[0] ^ 0x80), .. bits[1..]];
 
-    public static byte[] Inverted(ReadOnlySpan<byte> bytes) => Array.ConvertAll(bytes.ToArray(), one => (byte)~one);
+    public static byte[] Inverted(ReadOnlySpan<byte> bytes)
+    {
+        var copy = bytes.ToArray();
+        Invert(copy);
+        return copy;
+    }
+
+    public static void Invert(Span<byte> bytes)
+    {
+        foreach (ref var one in bytes)
+            one = (byte)~one;
+    }
+
+    // ---- finding parts, without decoding them
+
+    /// <summary>Returns the number of bytes of the first parts; -1 if there are fewer, or one is malformed.</summary>
+    public static int LengthOfParts(ReadOnlySpan<byte> tuple, uint count)
+    {
+        var length = 0;
+        for (var i = 0u; i < count; i++)
+        {
+            var next = LengthOfPart(tuple[length..], depth: 0);
+            if (next < 0)
+                return -1;
+            length += next;
+        }
+
+        return length;
+    }
+
+    /// <summary>Returns whether <see cref="TryReadParts"/> accepts the bytes.</summary>
+    public static bool IsWellFormed(ReadOnlySpan<byte> tuple) => SkipParts(tuple, stopsAtNull: false).IsEmpty;
+
+    /// <summary>Returns whether a well-formed tuple, or the content of a nested one, has a null part.</summary>
+    public static bool HasNull(ReadOnlySpan<byte> tuple) => !SkipParts(tuple, stopsAtNull: true).IsEmpty;
+
+    private static ReadOnlySpan<byte> SkipParts(ReadOnlySpan<byte> rest, bool stopsAtNull)
+    {
+        while (!(stopsAtNull && rest is [NullCode, ..]) && LengthOfPart(rest, depth: 0) is > 0 and var length)
+            rest = rest[length..];
+        return rest;
+    }
+
+    /// <returns>-1 if there is no part, or it is malformed.</returns>
+    private static int LengthOfPart(ReadOnlySpan<byte> rest, int depth)
+    {
+        var length = rest switch
+        {
+            [NullCode or FalseCode or TrueCode, ..] => 1,
+            [BytesCode or StringCode, ..] => LengthOfEscaped(rest),
+            [NestedCode, ..] when depth < MaxDepth => LengthOfNested(rest, depth + 1),
+            [ZeroCode - LongIntegerDistance, var inverted, ..] => 2 + byte.MaxValue - inverted,
+            [ZeroCode + LongIntegerDistance, var digits, ..] => 2 + digits,
+            [>= ZeroCode - MaxShortInteger and <= ZeroCode + MaxShortInteger, ..] => 1 + Math.Abs(rest[0] - ZeroCode),
+            [FloatCode, ..] => 1 + sizeof(float),
+            [DoubleCode, ..] => 1 + sizeof(double),
+            [GuidCode, ..] => 1 + GuidBytes,
+            _ => -1,
+        };
+        return length <= rest.Length ? length : -1;
+    }
+
+    private static int LengthOfEscaped(ReadOnlySpan<byte> part)
+    {
+        for (var length = 1; part[length..].IndexOf((byte)0) is >= 0 and var zero; length++)
+        {
+            length += zero + 1;
+            if (part[length..] is not [Escape, ..])
+                return length;
+        }
+
+        return -1;
+    }
+
+    private static int LengthOfNested(ReadOnlySpan<byte> part, int depth)
+    {
+        var length = 1;
+        while (part[length..] is not ([0] or [0, not Escape, ..]))
+        {
+            var next = part[length..] is [NullCode, Escape, ..] ? 2 : LengthOfPart(part[length..], depth);
+            if (next < 0)
+                return -1;
+            length += next;
+        }
+
+        return length + 1;
+    }
 
     // ---- reading
 
@@ -214,7 +227,7 @@ internal static class TupleEncoding
             ),
             FalseCode => false,
             TrueCode => true,
-            GuidCode when rest.Length >= 16 => new Guid(Take(ref rest, 16), bigEndian: true),
+            GuidCode when rest.Length >= GuidBytes => new Guid(Take(ref rest, GuidBytes), bigEndian: true),
             _ => null,
         };
         return part is not null || code == NullCode;

@@ -86,14 +86,14 @@ internal sealed class CommitTsCalculator(PeerConfig config, WriteTimestampCache 
     public void Remove(LatchedRequest commit) => _asyncCommits.Remove(commit);
 
     /// <summary>Returns the commits in progress that a read has to see.</summary>
-    public IEnumerable<LatchedRequest> VisibleTo(ReadRequest read)
-    {
-        if (_asyncCommits.Count == 0 || read.FenceTs is 0 or ulong.MaxValue)
-            return [];
-        return _asyncCommits
-            .Where(c => c.Value <= read.FenceTs && read.MayReadAny(new SortedKeys(c.Key.Keys)))
-            .Select(c => c.Key);
-    }
+    public IEnumerable<LatchedRequest> VisibleTo(ReadRequest read) =>
+        _asyncCommits.Count == 0 ? [] : AtOrBelow(read.FenceTs).Where(c => read.MayReadAny(new SortedKeys(c.Keys)));
+
+    /// <summary>Returns the commits in progress that belong to the snapshot of a timestamp.</summary>
+    public IEnumerable<LatchedRequest> AtOrBelow(ulong timestamp) =>
+        _asyncCommits.Count == 0 || timestamp is 0 or ulong.MaxValue
+            ? []
+            : _asyncCommits.Where(c => c.Value <= timestamp).Select(c => c.Key);
 
     /// <summary>
     /// Makes this leader choose only commit timestamps above <paramref name="timestamp"/> from now on. Commit

@@ -562,6 +562,14 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
             region.ProposeOpenBatch();
         foreach (var commit in _timestamps.VisibleTo(read))
             read.MinAppliedIndex = Math.Max(read.MinAppliedIndex, commit.MinAppliedIndex);
+        if (read.MapsKeys)
+            read.PendingCommits =
+            [
+                .. _timestamps
+                    .AtOrBelow(read.FenceTs)
+                    .Where(commit => commit.MinAppliedIndex == 0 || commit.MinAppliedIndex > read.MinAppliedIndex)
+                    .Select(commit => new SortedKeys(commit.Keys)),
+            ];
     }
 
     /// <summary>

@@ -136,18 +136,19 @@ internal sealed class RequestFactory(
                         keys.CheckEntry(m.Key, m.Value.Length) ?? keys.CheckTtl(m.Ttl) ?? keys.CheckFamily(m.Cf),
                     (m, at) => new RawCompareAndSwap(m, at.Deadline, at.Scope)
                 ),
-                Txn<GetRequest>((m, keys) => keys.CheckKey(m.Key), (m, at) => new KvGet(m, at.Deadline, at.Scope)),
+                Txn<GetRequest>(
+                    (m, keys) => keys.CheckKey(m.Key) ?? MappedKeys.Check(m.Mapping),
+                    (m, at) => new KvGet(m, at.Deadline, at.Scope)
+                ),
                 Txn<BatchGetRequest>(
                     (m, keys) => First(m.Keys, keys.CheckKey),
                     (m, at) => new KvBatchGet(m, at.Deadline, at.Scope)
                 ),
                 Txn<ScanRequest>(
                     (m, keys) =>
-                        m.Reverse ? keys.CheckRange(m.EndKey, m.StartKey) : keys.CheckRange(m.StartKey, m.EndKey),
-                    (m, at) =>
-                        m is { CountLimit: > 0, Reverse: false }
-                            ? new KvCount(m, at.Deadline, at.Scope)
-                            : new KvScan(m, at.Deadline, at.Scope)
+                        (m.Reverse ? keys.CheckRange(m.EndKey, m.StartKey) : keys.CheckRange(m.StartKey, m.EndKey))
+                        ?? MappedKeys.Check(m.Mapping),
+                    (m, at) => RangeReadOf(m, at)
                 ),
                 Txn<Protocol.Coprocessorpb.Request>(CoprocessorRead.Check, (m, at) =>
                     new CoprocessorRead(m, at.Deadline, at.Scope, nonce: at.Random.NextInt64())
@@ -330,6 +331,15 @@ internal sealed class RequestFactory(
         return ahead < MaxMillisecondsAhead
             ? null
             : $"invalid max_ts update: timestamp {timestamp} is {ahead / 1000} s ahead of PD's clock";
+    }
+
+    private static RangeRead RangeReadOf(ScanRequest request, Arrival at)
+    {
+        if (request is { CountLimit: > 0, Reverse: false })
+            return new KvCount(request, at.Deadline, at.Scope);
+        return KvLatestScan.AppliesTo(request)
+            ? new KvLatestScan(request, at.Deadline, at.Scope)
+            : new KvScan(request, at.Deadline, at.Scope);
     }
 
     private static RawWrite Write(IRegionRequest message, IMessage success, Arrival at, Request[] mutations) =>

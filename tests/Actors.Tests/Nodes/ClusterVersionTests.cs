@@ -1,5 +1,6 @@
 using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Tests.Harness;
+using TiKvActors.Client;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.RaftServerpb;
@@ -8,11 +9,30 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Actors.Tests.Nodes;
 
 /// <summary>
-/// Tests the check of the cluster version in messages between stores, which needs neither PD nor the Akka cluster.
+/// Tests what a store does with the cluster version: in requests, and in messages from other stores.
 /// </summary>
 [Trait("Tier", "Full")]
 public sealed class ClusterVersionTests
 {
+    [Fact]
+    public async Task Store_maps_no_keys_before_the_cluster_has_version_3()
+    {
+        await using var cluster = await TestCluster.StartAsync(1, "tikv.internal.cluster.allows-new-version = off");
+        var transport = new CountingTransport(new ActorClient());
+        await using var tikv = await ActorClient.ConnectAsync($"127.0.0.1:{cluster.Node(1).Port}", null, transport);
+        var table = new TikvTable<Row, int>("row", row => row.Id);
+        var byNumber = table.UniqueIndex("number", row => row.Number);
+        var stored = new Row(1, 7);
+        await tikv.Transactions.RunAsync(transaction => table.PutAsync(transaction, stored));
+
+        var before = transport.RoundTrips;
+        Assert.Equal(stored, await byNumber.GetAsync(tikv.Transactions, 7));
+        Assert.InRange(transport.RoundTrips - before, 2, long.MaxValue);
+        before = transport.RoundTrips;
+        Assert.Equal([stored], (await byNumber.PageAsync(tikv.Transactions)).Items);
+        Assert.InRange(transport.RoundTrips - before, 3, long.MaxValue);
+    }
+
     [Fact]
     public async Task Store_processes_no_message_of_a_cluster_version_that_it_does_not_support()
     {
@@ -64,4 +84,6 @@ public sealed class ClusterVersionTests
                 },
             };
     }
+
+    private sealed record Row(int Id, int Number);
 }

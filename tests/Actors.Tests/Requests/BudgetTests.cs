@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
@@ -120,28 +121,28 @@ public sealed class BudgetTests(BudgetTests.CountingCluster shared, ITestOutputH
     }
 
     [Theory]
-    [InlineData(false, 2)]
-    [InlineData(true, 1)]
-    public Task Lookup_in_a_table_stays_within_its_budget(bool isCovering, int roundTrips)
+    [InlineData(false)]
+    [InlineData(true)]
+    public Task Lookup_in_a_table_stays_within_its_budget(bool isCovering)
     {
         var table = NewTable("parent");
         var byNumber = table.UniqueIndex("number", row => row.Number, isCovering);
         return CheckAsync(
-            new Counts(roundTrips, RaftMessages: 0, Syncs: 0),
+            new Counts(RoundTrips: 1, RaftMessages: 0, Syncs: 0),
             async transactions => Assert.NotNull(await byNumber.GetAsync(transactions, 7)),
             transaction => table.PutAsync(transaction, new Row(1, 7))
         );
     }
 
     [Theory]
-    [InlineData(false, 3)]
-    [InlineData(true, 2)]
-    public Task Page_of_an_index_stays_within_its_budget(bool isCovering, int roundTrips)
+    [InlineData(false)]
+    [InlineData(true)]
+    public Task Page_of_an_index_stays_within_its_budget(bool isCovering)
     {
         var table = NewTable("parent");
         var byNumber = table.Index("number", row => row.Number, isCovering);
         return CheckAsync(
-            new Counts(roundTrips, RaftMessages: 0, Syncs: 0),
+            new Counts(RoundTrips: 1, RaftMessages: 0, Syncs: 0),
             async transactions => Assert.Single((await byNumber.PageAsync(transactions)).Items),
             transaction => table.PutAsync(transaction, new Row(1, 7))
         );
@@ -209,6 +210,10 @@ public sealed class BudgetTests(BudgetTests.CountingCluster shared, ITestOutputH
 
     private async Task PrepareAsync(TikvClient tikv)
     {
+        await Eventually.TrueAsync(
+            () => _cluster.Nodes.All(node => ClusterVersionGate.Get(node.System).Current == ClusterVersions.Newest),
+            "the nodes have the newest cluster version"
+        );
         TikvBytes[] starts = [_prefix + "a", _prefix + "b"];
         await tikv.Admin.Regions.SplitAsync(starts, KeyKind.Transactional);
         foreach (var (start, node) in starts.Zip(_cluster.Nodes))

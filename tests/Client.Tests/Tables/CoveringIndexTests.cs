@@ -60,7 +60,7 @@ public sealed class CoveringIndexTests : TableTestBase
 
     [Theory]
     [InlineData(true, "fig", 1)]
-    [InlineData(false, "fig", 2)]
+    [InlineData(false, "fig", 1)]
     [InlineData(false, "pear", 1)]
     public void Lookup_needs_no_timestamp(bool isCovering, string slug, int gets) =>
         Time.Run(async () =>

@@ -32,6 +32,7 @@ public sealed class RandomTableTests
         [
             "found by slug",
             "looked up",
+            "paged",
             "found by tag",
             "found by author",
             "dropped",
@@ -71,7 +72,12 @@ public sealed class RandomTableTests
             _time.OnUse = () =>
                 Assert.True(thread == Environment.CurrentManagedThreadId, "a call has left the test's thread");
             _random = new Random(seed);
-            _cluster = new FakeCluster { Time = _time, TwoPhasesOnly = OneIn(4) };
+            _cluster = new FakeCluster
+            {
+                Time = _time,
+                TwoPhasesOnly = OneIn(4),
+                MapsKeys = seed % 5 != 0,
+            };
             _network = new RandomNetwork(_cluster, _random);
             _isPartitioned = OneIn(2);
             var onDelete = OneIn(3) ? OnDelete.Refuse : OnDelete.Cascade;
@@ -135,6 +141,7 @@ public sealed class RandomTableTests
                     RepeatAsync(5000, own => ChangeAsync(own, _random.Next(3))),
                     RepeatAsync(500, CheckSnapshotAsync),
                     RepeatAsync(400, LookUpAsync),
+                    RepeatAsync(800, PageAsync),
                     RepeatAsync(2000, _ => Task.FromResult(_network.HasFaults = OneIn(5))),
                 ]);
                 _network.HasFaults = false;
@@ -315,6 +322,30 @@ public sealed class RandomTableTests
                     .Posts.ScanAsync(snapshot)
                     .Where(post => post.Tenant == wanted.Tenant && Blog.SlugOf(post, isChanged) == slug)
                     .ToListAsync();
+        }
+
+        /// <summary>A page of the latest state must be what a snapshot showed at some time during the call.</summary>
+        private async Task PageAsync(ITransactionClient client)
+        {
+            var tenant = AnyPost().Tenant;
+            var index = _isPartitioned ? _blog.ByTag.In(tenant) : _blog.ByTag;
+            var options = new ScanOptions { Limit = _random.Next(1, 8), Reverse = OneIn(2) };
+            using var before = await client.SnapshotAsync();
+            var page = await index.PageAsync(client, null, null, options);
+            using var after = await client.SnapshotAsync();
+            var commits = _cluster.CommitTimestampsBetween(before.Timestamp, after.Timestamp);
+            foreach (var timestamp in (List<ulong>)[before.Timestamp, .. commits, after.Timestamp])
+            {
+                using var snapshot = client.SnapshotAt(timestamp);
+                var posts = await _blog.Posts.ScanAsync(snapshot).Where(post => post.Tenant == tenant).ToListAsync();
+                var all = "abc".SelectMany(tag => posts.Where(post => post.Tags.Contains(tag)));
+                if (!page.Items.SequenceEqual((options.Reverse ? all.Reverse() : all).Take(options.Limit.Value)))
+                    continue;
+                _outcomes.Add("paged");
+                return;
+            }
+
+            Assert.Fail($"a page had {string.Join(", ", page.Items)}, which was never true while it was read");
         }
 
         private async Task CheckSnapshotAsync(ITransactionClient client)

@@ -156,9 +156,9 @@ public sealed class TableTests : TableTestBase
             await PutAsync(_blog, new Post(1, "fig", "a"));
             Assert.Equal("Prewrite", await RequestsOfAsync(t => _blog.Posts.InsertAsync(t, new(2, "pear", "ab"))));
             Assert.Equal("Prewrite", await RequestsOfAsync(t => _blog.Authors.PutAsync(t, new(1))));
-            Assert.Equal("Scan BatchGet", await RequestsOfAsync(t => _blog.ByTag.PageAsync(t, new("a"))));
+            Assert.Equal("Scan", await RequestsOfAsync(t => _blog.ByTag.PageAsync(t, new("a"))));
             Assert.Equal(
-                "Get BatchGet BatchGet Prewrite",
+                "Get BatchGet Prewrite",
                 await RequestsOfAsync(async t =>
                     await _blog.Posts.PutAsync(t, (await _blog.BySlug.GetAsync(t, "fig"))! with { Tags = "b" })
                 )

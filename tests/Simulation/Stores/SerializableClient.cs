@@ -25,12 +25,14 @@ internal sealed class SerializableClient : TransactionClient
         "serializable: claimed keys",
         "serializable: optimistic commits",
         "serializable: pessimistic commits",
+        .. IndexedAccounts.Probes,
     ];
 
     private static readonly string[] _keys = ["a", "b", "c", "d", "e", "f", "g", "h"];
 
     private readonly int _number;
     private readonly ITransactionClient _client;
+    private readonly IndexedAccounts _accounts;
     private int _written;
 
     public SerializableClient(StoreCluster cluster, int number)
@@ -55,7 +57,9 @@ internal sealed class SerializableClient : TransactionClient
             // With 500 bytes, the read set is full after a few reads, and joins its ranges.
             MaxTransactionBytes = World.Pick([500, 1 << 20, 1 << 20]),
         };
-        _client = new TikvClient(options, _ => new ClientLink(cluster, $"serializable client {number}")).Transactions;
+        var client = new TikvClient(options, _ => new ClientLink(cluster, $"serializable client {number}"));
+        _client = client.Transactions;
+        _accounts = new IndexedAccounts(cluster, client);
     }
 
     public static IEnumerable<ByteString> SplitKeys
@@ -63,7 +67,8 @@ internal sealed class SerializableClient : TransactionClient
         get
         {
             var space = new TxnKeySpace(APIVersion.V2, KeyspaceId.Default);
-            return _keys.Select(key => space.ToRegionKey(space.ToRequestKey(Encoding.ASCII.GetBytes(key))));
+            TikvBytes[] keys = [IndexedAccounts.SplitKey, .. _keys];
+            return keys.Select(key => space.ToRegionKey(space.ToRequestKey(key.Span)));
         }
     }
 
@@ -88,6 +93,9 @@ internal sealed class SerializableClient : TransactionClient
         Run? run = null;
         try
         {
+            if (World.Chance(0.5))
+                await _accounts.TransferAsync();
+            await (World.Chance(0.6) ? _accounts.QueryLatestAsync() : _accounts.QuerySnapshotAsync());
             using var transaction = await _client.BeginAsync(new TransactionOptions { Pessimistic = isPessimistic });
             run = new Run(this, transaction);
             if (isPessimistic && World.Chance(0.5))
@@ -173,6 +181,7 @@ internal sealed class SerializableClient : TransactionClient
 
         public async Task CommitAsync()
         {
+            var began = _world.Now;
             try
             {
                 await transaction.CommitAsync();
@@ -180,15 +189,18 @@ internal sealed class SerializableClient : TransactionClient
             }
             // The simulated GC ignores running transactions, and may remove the record of a commit before a client that
             // has lost the response looks for it.
-            catch (TikvException e) when (e is UndeterminedException || (client.Cluster.HasGc && IsAfterLostAnswer(e)))
+            catch (TikvException e)
+                when (e is UndeterminedException || (client.Cluster.HasGc && IsAfterLostAnswer(e, began)))
             {
                 client.Record(Name, timestamp: null, _reads, _writes);
                 throw;
             }
         }
 
-        private static bool IsAfterLostAnswer(TikvException e) =>
-            e is (TxnRetryableException and not WriteConflictException) or SnapshotTooOldException;
+        private bool IsAfterLostAnswer(TikvException e, TimeSpan began) =>
+            e is WriteConflictException
+                ? _world.Now - began >= client.Cluster.Timeout * 2
+                : e is TxnRetryableException or SnapshotTooOldException;
 
         private async Task ReadAndRollBackAsync()
         {

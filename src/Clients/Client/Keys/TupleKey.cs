@@ -32,6 +32,13 @@ public readonly record struct TupleKey
     /// <summary>The number of parts.</summary>
     public int Count => Decode().Count;
 
+    internal ReadOnlySpan<byte> Span => _bytes.Span;
+
+    internal bool HasNull => TupleEncoding.HasNull(Span);
+
+    /// <summary>A tuple of the first part, which must exist.</summary>
+    internal TupleKey First => new(bytes: _bytes.Memory[..TupleEncoding.LengthOfParts(Span, count: 1)]);
+
     /// <summary>The form for serializers that follow data contracts, such as Akka's default one.</summary>
     [DataMember(IsRequired = true)]
     internal string Base64
@@ -84,9 +91,16 @@ public readonly record struct TupleKey
 
     internal static TupleKey FromParts(List<object?> parts) => new(bytes: TupleEncoding.Encode(parts));
 
+    /// <param name="bytes">Well formed, and never changed.</param>
+    internal static TupleKey FromEncoded(TikvBytes bytes) => new(bytes);
+
     internal List<object?> Decode() => TupleEncoding.TryReadParts(_bytes.Span)!;
 
-    internal TupleKey Concat(TupleKey rest) => new(bytes: (byte[])[.. _bytes.Span, .. rest._bytes.Span]);
+    internal TupleKey Concat(TupleKey rest) => _bytes.IsEmpty ? rest : new(bytes: (byte[])[.. Span, .. rest.Span]);
+
+    /// <summary>Like <see cref="Append"/> with one nested tuple, which it needn't decode.</summary>
+    internal TupleKey AppendNested(TupleKey inner) =>
+        inner.HasNull ? Append(inner) : new(bytes: (byte[])[.. Span, TupleEncoding.NestedCode, .. inner.Span, 0]);
 
     /// <param name="parts">Null if the only argument was the literal null.</param>
     private static byte[] Encode(TuplePart?[]? parts) =>

@@ -90,7 +90,7 @@ internal sealed class JobClaim(QueueTable table, TimeSpan lease, CancellationTok
     )
     {
         var index = table.ByState.Schema;
-        var range = index.KeysOf(due, partition: []);
+        var range = index.KeysOf(due, partition: default);
         range = after is null ? range : ContinuationToken.RestAfter(range, after);
         // TiKV cannot skip locks, so its workers find out at the records.
         var pairs = ReaderHandle.Open(transaction).Context.IsTikv

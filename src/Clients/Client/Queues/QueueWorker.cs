@@ -31,7 +31,7 @@ internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IB
     public async Task RunAsync(CancellationToken stopping)
     {
         QueueMonitor.Of(TableCatalog.Of(worker.Transactions)).Add(worker.Store.Table);
-        var waiting = worker.Store.Table.ByState.Schema.KeysOf(QueueTable.All(JobState.Waiting), partition: []);
+        var waiting = worker.Store.Table.ByState.Schema.KeysOf(QueueTable.All(JobState.Waiting), partition: default);
         using var changes = new ChangeSignal(client, waiting, TimeProvider.System);
         await Task.WhenAll(
                 RepeatAsync("claim jobs", () => DispatchAsync(changes, stopping), stopping),

@@ -19,20 +19,31 @@ internal static class ContinuationToken
         CancellationToken cancellation
     )
     {
+        var (rest, more) = BeginPage(range, token, options);
+        var items = await scan(rest, more).ToListAsync(cancellation).ConfigureAwait(false);
+        var next = EndPage(items, more, keyOf);
+        return new Page<T>(items, next);
+    }
+
+    /// <summary>Returns the scan of a page. It reads one more item, which tells whether there is another page.</summary>
+    public static (KeyRange Range, ScanOptions Options) BeginPage(KeyRange range, string? token, ScanOptions? options)
+    {
         options ??= new ScanOptions();
         if (options.Limit <= 0)
             throw new InvalidRequestException($"scan limit {options.Limit}: a page has at least one key");
         if (!string.IsNullOrEmpty(token))
             range = RestOf(range, options.Reverse, token);
-        // One more item tells whether there is another page.
         var size = Math.Min(options.Limit ?? DefaultPageSize, int.MaxValue - 1);
-        var items = await scan(range, options with { Limit = size + 1 })
-            .ToListAsync(cancellation)
-            .ConfigureAwait(false);
-        if (items.Count <= size)
-            return new Page<T>(items, null);
-        items.RemoveAt(size);
-        return new Page<T>(items, After(keyOf(items[^1]), options.Reverse));
+        return (range, options with { Limit = size + 1 });
+    }
+
+    /// <summary>Removes the additional item of such a scan, and returns the next token; null if none.</summary>
+    public static string? EndPage<T>(IList<T> items, ScanOptions scan, Func<T, byte[]> keyOf)
+    {
+        if (items.Count < scan.Limit)
+            return null;
+        items.RemoveAt(items.Count - 1);
+        return After(keyOf(items[^1]), scan.Reverse);
     }
 
     public static string After(ReadOnlySpan<byte> lastKey, bool isReverse) =>

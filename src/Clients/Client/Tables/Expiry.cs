@@ -7,5 +7,6 @@ internal sealed record Expiry(IndexSchema Index, DateTime Now)
 {
     public TupleRange Expired => new() { Before = Now };
 
-    public bool Covers(Row? row) => row is not null && Index.ValuesOf(row) is [[long ticks]] && ticks < Now.Ticks;
+    public bool Covers(Row? row) =>
+        row is not null && Index.ValuesOf(row) is [var time] && time.Get<long>(0) < Now.Ticks;
 }

@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
+using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tables;
 
@@ -45,7 +47,7 @@ internal readonly record struct IndexEntry(
     {
         if (Index.IsCovering)
             return TupleKey.FromParts([Owner.Decode(), record]);
-        return IsUnique ? new TupleKey(Owner) : default;
+        return IsUnique ? default(TupleKey).AppendNested(Owner) : default;
     }
 }
 
@@ -115,27 +117,32 @@ internal sealed class IndexSchema(
         storedName == Name ? Declared : _copies.GetOrAdd(storedName, Copy);
 
     /// <summary>Returns the stored keys of the entries in a range.</summary>
-    /// <param name="partition">Encoded; empty if the index has none.</param>
-    public KeyRange KeysOf(TupleRange? range, List<object?> partition) =>
+    /// <param name="partition">Empty if the index has none.</param>
+    public KeyRange KeysOf(TupleRange? range, TupleKey partition) =>
         (range ?? TupleRange.All).KeysIn(Section, Type, partition);
+
+    /// <summary>Returns what lets a store follow entries to their records; null if the entries have copies.</summary>
+    public KeyMapping? MappingIn(TxnContext client) =>
+        IsCovering || client.IsTikv ? null : table.Keys.Records.MappingAfter(client.Keys.ToRequestStart([]).Length);
 
     /// <exception cref="InvalidOperationException">The application's function has failed.</exception>
     public List<IndexEntry> EntriesOf(Row? row)
     {
         if (row is null)
             return [];
-        var partition = Section.IsPartitioned ? row.Key.Decode()[..1] : [];
-        var entries = new List<IndexEntry>();
-        foreach (var parts in ValuesOf(row))
+        var partition = Section.IsPartitioned ? row.Key.First : default;
+        var values = ValuesOf(row);
+        var entries = new List<IndexEntry>(values.Count);
+        foreach (var parts in values)
         {
             // As in SQL, a value with a null equals no other value, and names no parent.
-            var hasNull = parts.Contains(null);
+            var hasNull = parts.HasNull;
             if (hasNull && Parent is not null)
                 continue;
-            List<object?> value = [.. partition, .. parts];
+            var value = partition.Concat(parts);
             var key = Section.KeyOf(value);
             var isUnique = IsUnique && !hasNull;
-            entries.Add(new(this, isUnique ? key : key.Append(row.Key), TupleKey.FromParts(value), row.Key, isUnique));
+            entries.Add(new(this, isUnique ? key : key.AppendNested(row.Key), value, row.Key, isUnique));
         }
 
         return entries.Count > 1 ? [.. entries.DistinctBy(entry => entry.Key)] : entries;
@@ -159,7 +166,7 @@ internal sealed class IndexSchema(
     public Row? ReadIfMatching(Pair entry, TupleKey owner, byte[] record, ITikvSerializer serializer)
     {
         var row = table.Read(owner, record, serializer);
-        return EntriesOf(row).Exists(own => own.Key == entry.Key) ? row : null;
+        return HasEntry(row, entry.Key) ? row : null;
     }
 
     /// <summary>Loads the records of as many of the first entries as a batch should hold, and at least one.</summary>
@@ -221,10 +228,16 @@ internal sealed class IndexSchema(
         return rows;
     }
 
-    public List<List<object?>> ValuesOf(object record) => [.. valuesOf(record).Select(Type.Encode)];
+    public List<TupleKey> ValuesOf(object record)
+    {
+        var values = new List<TupleKey>(capacity: 1);
+        foreach (var value in valuesOf(record))
+            values.Add(Type.Encode(value));
+        return values;
+    }
 
     /// <inheritdoc cref="EntriesOf" path="/exception"/>
-    public List<List<object?>> ValuesOf(Row row)
+    public List<TupleKey> ValuesOf(Row row)
     {
         try
         {
@@ -234,6 +247,17 @@ internal sealed class IndexSchema(
         {
             throw new InvalidOperationException($"the function of {this} fails for record {row.Key}: {e.Message}", e);
         }
+    }
+
+    private bool HasEntry(Row row, ReadOnlySpan<byte> key)
+    {
+        foreach (var entry in EntriesOf(row))
+        {
+            if (key.SequenceEqual(entry.Key.Span))
+                return true;
+        }
+
+        return false;
     }
 
     private IndexSchema Copy(string storedName)

@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using TiKvActors.Client.Reads;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Client.Tables;
@@ -16,8 +17,8 @@ internal readonly record struct StoredEntry(IndexSchema Index, Pair Pair)
 
 /// <summary>Reads the records of a table, by their keys or through an index. Immutable.</summary>
 /// <param name="index">Null: by their keys.</param>
-/// <param name="partition">The encoded partition of an index that has them; otherwise empty.</param>
-internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<object?> partition)
+/// <param name="partition">The partition of an index that has them; otherwise empty.</param>
+internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, TupleKey partition)
     where T : class
 {
     private const int FirstBatchEntries = 32;
@@ -58,14 +59,14 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
     }
 
     /// <summary>Returns the record that has a value of a unique index.</summary>
-    public async Task<T?> FindAsync(ITransactionalReader reader, List<object?> value, CancellationToken cancellation)
+    public async Task<T?> FindAsync(ITransactionalReader reader, TupleKey value, CancellationToken cancellation)
     {
-        value = [.. Partition, .. value];
-        if (ReaderHandle.Open(reader) is { Transaction: null, AsSnapshot: null } client)
+        value = Partition.Concat(value);
+        if (await LatestQuery.TryOpenAsync(reader, table, index, cancellation).ConfigureAwait(false) is { } latest)
         {
-            var latest = await LatestLookup.TryAsync(client, index!, value, cancellation).ConfigureAwait(false);
-            if (latest.IsCertain)
-                return (T?)latest.Row?.Record;
+            var (isCertain, row) = await latest.FindAsync(value, cancellation).ConfigureAwait(false);
+            if (isCertain)
+                return (T?)row?.Record;
         }
 
         using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
@@ -83,9 +84,24 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
         [EnumeratorCancellation] CancellationToken cancellation
     )
     {
-        using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
         var isMixed = index is null && table.SpansPartitions(range);
-        var keys = isMixed ? table.Keys.Records.Bounds : KeysOf(view, range);
+        if (
+            !isMixed
+            && options is { Limit: <= RequestLimits.MaxLatestScanRows, KeysOnly: false }
+            && await LatestQuery.TryOpenAsync(reader, table, index, cancellation).ConfigureAwait(false) is { } latest
+            && await latest
+                .TryScanAsync<T>(KeysOf(latest.Index, range), options, partition, isPage: false, cancellation)
+                .ConfigureAwait(false)
+                is { } all
+        )
+        {
+            foreach (var record in all.Items)
+                yield return record;
+            yield break;
+        }
+
+        using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
+        var keys = isMixed ? table.Keys.Records.Bounds : KeysOf(view.Index, range);
         await foreach (var (_, row) in ScanRowsAsync(view, keys, options, isMixed, cancellation).ConfigureAwait(false))
             yield return (T)row.Record;
     }
@@ -98,8 +114,19 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
         CancellationToken cancellation
     )
     {
+        if (
+            options is not { KeysOnly: true }
+            && await LatestQuery.TryOpenAsync(reader, table, index, cancellation).ConfigureAwait(false) is { } latest
+        )
+        {
+            var (rest, scan) = ContinuationToken.BeginPage(KeysOf(latest.Index, range), token, options);
+            var reading = latest.TryScanAsync<T>(rest, scan, partition, isPage: true, cancellation);
+            if (await reading.ConfigureAwait(false) is { } whole)
+                return whole;
+        }
+
         using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
-        var keys = KeysOf(view, range);
+        var keys = KeysOf(view.Index, range);
         if (view.Expiry is not null)
         {
             var (visible, next) = await ContinuationToken
@@ -135,7 +162,7 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
     )
     {
         using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
-        var keys = KeysOf(view, range);
+        var keys = KeysOf(view.Index, range);
         if (view.Expiry is null)
             return await view.CountAsync(keys, limit, cancellation).ConfigureAwait(false);
         if (await TryCountExpiredAsync(view, keys, limit, cancellation).ConfigureAwait(false) is not { } expired)
@@ -179,7 +206,10 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
     )
     {
         using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
-        var keys = after is null ? KeysOf(view, range) : ContinuationToken.RestAfter(KeysOf(view, range), after);
+        view.SkipRecords();
+        var keys = after is null
+            ? KeysOf(view.Index, range)
+            : ContinuationToken.RestAfter(KeysOf(view.Index, range), after);
         return await view.ScanAsync(keys, new ScanOptions { Limit = limit }, cancellation)
             .Select(pair => new StoredEntry(view.Index!, pair))
             .ToListAsync(cancellation)
@@ -187,16 +217,17 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
     }
 
     /// <exception cref="InvalidRequestException">The query names no partition, although it has to.</exception>
-    private List<object?> Partition =>
-        index!.Section.IsPartitioned && partition.Count == 0
+    private TupleKey Partition =>
+        index!.Section.IsPartitioned && partition == default
             ? throw new InvalidRequestException($"table {table.Name} is partitioned: query {index} with In(partition)")
             : partition;
 
     private ValueTask<TableReader> OpenAsync(ITransactionalReader reader, CancellationToken cancellation) =>
         TableReader.OpenAsync(reader, table, index, cancellation);
 
-    private KeyRange KeysOf(TableReader view, TupleRange? range) =>
-        view.Index?.KeysOf(range, Partition) ?? table.KeysOf(range);
+    /// <param name="stored">The index as it is stored.</param>
+    private KeyRange KeysOf(IndexSchema? stored, TupleRange? range) =>
+        stored?.KeysOf(range, Partition) ?? table.KeysOf(range);
 
     /// <summary>Counts the keys of a range that belong to expired records; null if a scan of it is better.</summary>
     private async Task<long?> TryCountExpiredAsync(
@@ -209,7 +240,7 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
         // The reads of a transaction could see different writes of its own.
         if (view.Snapshot is not { } snapshot || limit <= SmallCount)
             return null;
-        var byExpiry = new TableQuery<T>(table, view.Expiry!.Index, partition: []);
+        var byExpiry = new TableQuery<T>(table, view.Expiry!.Index, partition: default);
         if (
             await view.CountAsync(keys, SmallCount, cancellation).ConfigureAwait(false) < SmallCount
             || !await byExpiry.IsReadyAsync(snapshot, cancellation).ConfigureAwait(false)
@@ -220,7 +251,7 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, List<
         var count = 0L;
         var expired = byExpiry.ScanRowsAsync(
             all,
-            byExpiry.KeysOf(all, view.Expiry.Expired),
+            byExpiry.KeysOf(all.Index, view.Expiry.Expired),
             options: null,
             isMixed: false,
             cancellation

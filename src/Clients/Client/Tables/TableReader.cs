@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using TiKvActors.Client.Transactions;
+using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tables;
 
@@ -13,6 +14,9 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IBo
     private IClientReader _source = source;
     private ISnapshot? _ownSnapshot;
     private TableTransaction? _transaction;
+
+    /// <summary>Lets stores send the records with their entries; null if they are not wanted.</summary>
+    private KeyMapping? _mapping;
 
     /// <summary>Holds back later writes until the first read has its place among the transaction's calls.</summary>
     private IDisposable? _head;
@@ -56,7 +60,7 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IBo
     }
 
     public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken) =>
-        LeaveQueue(_source.GetAsync(key, cancellationToken));
+        LeaveQueue(_source.GetMappedAsync(key, _mapping, cancellationToken));
 
     public Task<long> CountAsync(KeyRange range, int? limit, CancellationToken cancellationToken) =>
         LeaveQueue(_source.CountAsync(range, limit, cancellationToken));
@@ -80,7 +84,7 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IBo
     {
         if (options is { KeysOnly: true })
             throw new InvalidRequestException("a table or an index returns records: don't set KeysOnly");
-        var scan = _source.ScanAsync(start, end, options, cancellationToken).ConfigureAwait(false);
+        var scan = _source.ScanMappedAsync(new(start, end), options, _mapping, cancellationToken).ConfigureAwait(false);
         await using var pairs = scan.GetAsyncEnumerator();
         while (await LeaveQueue(pairs.MoveNextAsync()))
             yield return pairs.Current;
@@ -106,6 +110,8 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IBo
     }
 
     public void ShowExpired() => Expiry = null;
+
+    public void SkipRecords() => _mapping = null;
 
     public void Dispose()
     {
@@ -144,6 +150,7 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IBo
             Index = found?.Map.RequireReady(index) ?? index;
         }
 
+        _mapping = Index?.MappingIn(_source.Context);
         if (hasExpiry)
         {
             var snapshot = await FixSnapshotAsync(cancellation).ConfigureAwait(false);

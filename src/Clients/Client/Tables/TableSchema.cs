@@ -132,8 +132,10 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
     }
 
     /// <exception cref="InvalidRequestException">The partition is null, or has another type.</exception>
-    public object EncodePartition(TuplePart? partition) =>
-        KeyType.Convert(0, partition?.Source) ?? throw new InvalidRequestException("a partition cannot be null");
+    public TupleKey EncodePartition(TuplePart? partition) =>
+        TupleKey.FromParts([
+            KeyType.Convert(0, partition?.Source) ?? throw new InvalidRequestException("a partition cannot be null"),
+        ]);
 
     /// <summary>Returns the stored key of a record.</summary>
     public TikvBytes StoredKeyOf(TupleKey key) => Keys.Records.KeyOf(key);
@@ -147,7 +149,7 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
     {
         if (Keys.IsPartitioned && range is not { HasLeading: true })
             throw new InvalidRequestException($"table {Name} is partitioned: begin the range with the partition");
-        return (range ?? TupleRange.All).KeysIn(Keys.Records, KeyType, partition: []);
+        return (range ?? TupleRange.All).KeysIn(Keys.Records, KeyType, partition: default);
     }
 
     /// <summary>Returns the row to write for a record. It has the record as a read will return it.</summary>
@@ -156,7 +158,7 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
     {
         serializer = OwnSerializer ?? serializer;
         var given = new Row(KeyOf(record), record, Serialize(record, serializer, out var copy));
-        if (given.Key.Decode().Contains(null))
+        if (given.Key.HasNull)
             throw new InvalidRequestException($"the key {given.Key} of table {Name} contains a null");
         var row = given with { Record = copy ?? Deserialize(given.Value, serializer) };
         if (KeyOf(row.Record) != row.Key)
@@ -264,7 +266,7 @@ internal sealed class TableSchema<T, TKey>(string name, Func<T, TKey> keyOf, boo
 {
     public override Type RecordType => typeof(T);
 
-    public TupleKey Encode(TKey key) => TupleKey.FromParts(KeyType.Encode(key));
+    public TupleKey Encode(TKey key) => KeyType.Encode(key);
 
     public override JsonTypeInfo ContractOf(JsonTikvSerializer serializer) => serializer.TypeInfo<T>();
 

@@ -11,7 +11,7 @@ namespace TiKvActors.Client;
 public class TikvIndex<T>
     where T : class
 {
-    internal TikvIndex(IndexSchema schema, List<object?> partition)
+    internal TikvIndex(IndexSchema schema, TupleKey partition)
     {
         Schema = schema;
         Query = new(schema.Table, schema, partition);
@@ -125,9 +125,9 @@ public class TikvIndex<T>
         CancellationToken cancellationToken = default
     ) => NewJob(transactions, progress, cancellationToken).VerifyAsync(Schema, repair);
 
-    private protected List<object?> Encode(TuplePart partition) =>
+    private protected TupleKey Encode(TuplePart partition) =>
         Schema.Section.IsPartitioned
-            ? [Schema.Table.EncodePartition(partition)]
+            ? Schema.Table.EncodePartition(partition)
             : throw new InvalidRequestException($"{Schema} has no partitions: query it without In");
 
     private IndexChange NewJob(
@@ -141,7 +141,7 @@ public class TikvIndex<T>
 public sealed class TikvUniqueIndex<T, TValue> : TikvIndex<T>
     where T : class
 {
-    internal TikvUniqueIndex(IndexSchema schema, List<object?> partition)
+    internal TikvUniqueIndex(IndexSchema schema, TupleKey partition)
         : base(schema, partition) { }
 
     /// <inheritdoc/>

@@ -50,7 +50,7 @@ public sealed class TikvTable<T, TKey>
         ArgumentNullException.ThrowIfNull(key);
         _schema = new(name, key, isPartitioned);
         _keyOf = key;
-        _query = new(_schema, index: null, partition: []);
+        _query = new(_schema, index: null, partition: default);
         if (isPartitioned && _schema.KeyType.Elements.Length < 2)
             throw new ArgumentException(
                 $"table {name} is partitioned, so its key is a tuple that begins with the partition"
@@ -92,7 +92,7 @@ public sealed class TikvTable<T, TKey>
     ) =>
         new(
             Declare(new IndexSchema(_schema, name, typeof(TValue), Untyped(values)) { IsCovering = isCovering }),
-            partition: []
+            partition: default
         );
 
     /// <summary>Declares an index in which no two records have the same value, unless it contains a null.</summary>
@@ -118,7 +118,7 @@ public sealed class TikvTable<T, TKey>
                     IsCovering = isCovering,
                 }
             ),
-            partition: []
+            partition: default
         );
 
     /// <summary>Declares that a record needs its parent, at any isolation level. TiKV doesn't support this.</summary>
@@ -183,7 +183,7 @@ public sealed class TikvTable<T, TKey>
         // Records that are older than their member have its default, or a time computed from that.
         var times = Untyped<DateTime>(record => expires(record) is { Year: >= 1900 } time ? [time] : []);
         var index = Declare(new IndexSchema(_schema, "expiry", typeof(DateTime), times, isExpiry: true));
-        return new(index, partition: []);
+        return new(index, partition: default);
     }
 
     /// <summary>
@@ -367,7 +367,7 @@ public sealed class TikvTable<T, TKey>
     {
         if (!_schema.Keys.IsPartitioned)
             throw new InvalidRequestException($"table {Name} has no partitions");
-        var encoded = TupleKey.FromParts([_schema.EncodePartition(partition)]);
+        var encoded = _schema.EncodePartition(partition);
         return new DeletionJob(new(transactions, Name, progress, cancellationToken)).ClearAsync(_schema, encoded);
     }
 
@@ -463,7 +463,7 @@ public sealed class TikvTable<T, TKey>
         {
             Cascades = onDelete == OnDelete.Cascade,
         };
-        return new(Declare(reference), partition: []);
+        return new(Declare(reference), partition: default);
     }
 
     /// <inheritdoc cref="WritePlan.StoreAsync"/>

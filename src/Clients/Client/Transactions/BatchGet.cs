@@ -54,7 +54,10 @@ internal sealed class BatchGet(Snapshot snapshot, IReadOnlyList<TikvBytes> keys,
         for (var i = 0; i < keys.Count && _bytes < (maxBytes ?? long.MaxValue); i++)
         {
             var requestKey = _context.RequestKey(keys[i]);
-            _isRead[i] = _cache is not null && _cache.TryGet(requestKey, out _values[i]);
+            _values[i] = snapshot.Mapped?.Take(requestKey);
+            if (_values[i] is not null)
+                _cache?.Add(requestKey, _values[i]);
+            _isRead[i] = _values[i] is not null || (_cache is not null && _cache.TryGet(requestKey, out _values[i]));
             _bytes += _values[i]?.Length ?? 0;
             if (!_isRead[i])
                 unread.Add(new BatchKey(i, requestKey, keys[i].Length + KeyOverheadBytes));

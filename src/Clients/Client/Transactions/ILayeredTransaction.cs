@@ -1,3 +1,5 @@
+using TiKvActors.Protocol.Kvrpcpb;
+
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>A reader that belongs to a <see cref="TikvClient"/>, and not a fake or a wrapper.</summary>
@@ -12,6 +14,21 @@ internal interface IClientReader : ITransactionalReader, IBoundedReader
 
     /// <summary>This reader, if it is a snapshot; otherwise null.</summary>
     ISnapshot? AsSnapshot => null;
+
+    /// <summary>
+    /// Reads a key. A snapshot also asks the store for the key that the row names, so that a batch get of that needs no
+    /// request.
+    /// </summary>
+    Task<byte[]?> GetMappedAsync(TikvBytes key, KeyMapping? mapping, CancellationToken cancellation) =>
+        GetAsync(key, cancellation);
+
+    /// <summary>Like <see cref="GetMappedAsync"/>, for a scan.</summary>
+    IAsyncEnumerable<Pair> ScanMappedAsync(
+        KeyRange range,
+        ScanOptions? options,
+        KeyMapping? mapping,
+        CancellationToken cancellation
+    ) => ScanAsync(range.Start, range.End, options, cancellation);
 }
 
 /// <summary>What a layer above transactions needs of one, beyond its public calls.</summary>

@@ -4,11 +4,27 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// Reads the latest committed value of a key. See "A get without a timestamp" in docs/internals/architecture.md.
+/// Reads the latest committed value of a key. See "Reads without a timestamp" in docs/internals/architecture.md.
 /// </summary>
 internal static class LatestGet
 {
-    public static async Task<byte[]?> RunAsync(TxnContext context, TikvBytes key, CancellationToken cancellationToken)
+    /// <returns>The value, and that of the key that it names if the store has sent it.</returns>
+    public static Task<(byte[]? Value, byte[]? Mapped)> RunAsync(
+        TxnContext context,
+        TikvBytes key,
+        KeyMapping? mapping,
+        CancellationToken cancellationToken
+    ) =>
+        context.Telemetry.ObserveAsync("txn.get", (context, key, mapping, cancellationToken), static get =>
+            ReadAsync(get.context, get.key, get.mapping, get.cancellationToken)
+        );
+
+    private static async Task<(byte[]? Value, byte[]? Mapped)> ReadAsync(
+        TxnContext context,
+        TikvBytes key,
+        KeyMapping? mapping,
+        CancellationToken cancellationToken
+    )
     {
         var call = await context
             .StartReadAsync(new CallDescription("get of key", key.Memory), cancellationToken)
@@ -21,27 +37,26 @@ internal static class LatestGet
                 .Router.SendAsync<GetResponse>(call, requestKey, NewRequest)
                 .ConfigureAwait(false);
             if (response.Error is null)
-                return response.NotFound ? null : response.Value.ToByteArray();
+                return (
+                    response.NotFound ? null : response.Value.ToByteArray(),
+                    response.HasMappedValue ? response.MappedValue.ToByteArray() : null
+                );
             if (response.Error is { Conflict: null, Locked: null })
                 throw KeyErrorConverter.ToException(response.Error, call, context.Keys);
         }
 
         // A snapshot ignores the locks of later transactions, so the writers of a hot key can't starve it.
         using var now = new Snapshot(context, await context.TimestampAsync(call).ConfigureAwait(false));
-        return await now.GetAsync(call, requestKey).ConfigureAwait(false);
+        return (await now.GetAsync(call, requestKey, mapping: null).ConfigureAwait(false), null);
 
-        GetRequest NewRequest()
-        {
-            var requestContext = context.Router.NewContext();
-            // Only this level reports the locks of all writes: SI ignores primary locks here, and RC ignores all.
-            requestContext.IsolationLevel = IsolationLevel.RccheckTs;
-            return new GetRequest
+        GetRequest NewRequest() =>
+            new()
             {
-                Context = requestContext,
+                Context = context.NewLatestContext(),
                 Key = requestKey,
                 Version = ulong.MaxValue,
                 FenceTs = context.HighestTimestamp,
+                Mapping = mapping,
             };
-        }
     }
 }

@@ -3,6 +3,7 @@ using Google.Protobuf;
 using Google.Protobuf.Collections;
 using TiKvActors.Client.Regions;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Routing;
 
@@ -18,6 +19,10 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
 {
     private const uint MaxPairBytes = RequestLimits.MaxEntryBytes + RequestLimits.MaxEntryOverheadBytes;
 
+    /// <summary>The pairs in the first page of a long scan with a mapping. Its caller may need only the first.</summary>
+    private const int FirstMappedPairs = 32;
+    private const int MaxMappedPairs = 256;
+
     private readonly SnapshotOptions _options = options ?? new SnapshotOptions();
     private readonly BypassedLocks _passed = new();
     private ulong _timestamp = timestamp;
@@ -27,6 +32,9 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
 
     /// <summary>Answers repeated gets; null if each of them goes to a store.</summary>
     internal ReadCache? Cache { get; set; }
+
+    /// <summary>The values that stores have sent with the rows that name them; null if none.</summary>
+    internal MappedValues? Mapped { get; private set; }
 
     public TxnContext Context => context;
 
@@ -39,22 +47,25 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
     public void Dispose() => context.SafePoints.End(Timestamp);
 
     public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
+        GetMappedAsync(key, mapping: null, cancellationToken);
+
+    public Task<byte[]?> GetMappedAsync(TikvBytes key, KeyMapping? mapping, CancellationToken cancellation) =>
         context.Telemetry.ObserveAsync("txn.get", async () =>
         {
             var call = await context
-                .StartReadAsync(new CallDescription("get of key", key.Memory), cancellationToken)
+                .StartReadAsync(new CallDescription("get of key", key.Memory), cancellation)
                 .ConfigureAwait(false);
             var requestKey = context.RequestKey(key);
             if (Cache is { } cache && cache.TryGet(requestKey, out var kept))
                 return kept;
             await EnsureTimestampAsync(call).ConfigureAwait(false);
-            var value = await GetAsync(call, requestKey).ConfigureAwait(false);
+            var value = await GetAsync(call, requestKey, mapping).ConfigureAwait(false);
             Cache?.Add(requestKey, value);
             return value;
         });
 
     /// <summary>Reads a key as a part of a call. The snapshot must have its timestamp.</summary>
-    internal async Task<byte[]?> GetAsync(Call call, ByteString requestKey)
+    internal async Task<byte[]?> GetAsync(Call call, ByteString requestKey, KeyMapping? mapping)
     {
         var replicas = ChooseReplicas();
         while (true)
@@ -69,12 +80,16 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
                             Context = NewContext(),
                             Key = requestKey,
                             Version = Timestamp,
+                            Mapping = mapping,
                         },
                     replicas
                 )
                 .ConfigureAwait(false);
-            if (!await TryResolveLocksAsync(call, [response.Error]).ConfigureAwait(false))
-                return response.NotFound ? null : response.Value.ToByteArray();
+            if (await TryResolveLocksAsync(call, [response.Error]).ConfigureAwait(false))
+                continue;
+            if (response.HasMappedValue)
+                KeepMapped(mapping, requestKey, response.Value, response.MappedValue);
+            return response.NotFound ? null : response.Value.ToByteArray();
         }
     }
 
@@ -111,11 +126,18 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
         TikvBytes end,
         ScanOptions? options = null,
         CancellationToken cancellationToken = default
+    ) => ScanMappedAsync(new KeyRange(start, end), options, mapping: null, cancellationToken);
+
+    public IAsyncEnumerable<Pair> ScanMappedAsync(
+        KeyRange range,
+        ScanOptions? options,
+        KeyMapping? mapping,
+        CancellationToken cancellation
     )
     {
         options ??= new ScanOptions();
-        options.Check(start.Span, end.Span);
-        return PagesAsync(start, end, options, options.Limit ?? int.MaxValue, cancellationToken);
+        options.Check(range.Start.Span, range.End.Span);
+        return PagesAsync(range.Start, range.End, options, mapping, options.Limit ?? int.MaxValue, cancellation);
     }
 
     public async Task<long> CountAsync(KeyRange range, int? limit = null, CancellationToken cancellationToken = default)
@@ -147,6 +169,7 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
         TikvBytes start,
         TikvBytes end,
         ScanOptions options,
+        KeyMapping? mapping,
         int expected,
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
@@ -164,6 +187,7 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
             );
             var left = options.Limit ?? long.MaxValue;
             var size = context.NewPageSize();
+            var pageLimit = mapping is not null && expected > MaxMappedPairs ? FirstMappedPairs : expected;
             while (left > 0 && !cursor.IsDone)
             {
                 var call = context.Start(
@@ -172,16 +196,24 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
                     cancellationToken
                 );
                 var page = context.Telemetry.ObserveAsync("txn.scan", () =>
-                    NextPageAsync(call, cursor, size, Math.Min(left, expected), options)
+                    NextPageAsync(call, cursor, size, Math.Min(left, pageLimit), options, mapping)
                 );
-                foreach (var pair in await page.ConfigureAwait(false))
+                var pairs = await page.ConfigureAwait(false);
+                foreach (var pair in pairs)
                 {
                     var value = pair.Value.ToByteArray();
                     if (!options.KeysOnly)
                         Cache?.Add(pair.Key, value);
+                    if (pair.HasMappedValue)
+                        KeepMapped(mapping, pair.Key, pair.Value, pair.MappedValue);
                     yield return new Pair(context.Keys.ToUserKey(pair.Key).ToArray(), value);
                     left--;
                 }
+
+                // The named keys are probably in another region, so larger pages are better.
+                if (mapping is not null && pairs.Count > 0 && !pairs.Any(pair => pair.HasMappedValue))
+                    mapping = null;
+                pageLimit = mapping is null ? expected : Math.Min(expected, MaxMappedPairs);
             }
         }
         finally
@@ -195,7 +227,8 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
         ScanCursor cursor,
         ScanPageSizer size,
         long left,
-        ScanOptions options
+        ScanOptions options,
+        KeyMapping? mapping
     )
     {
         var replicas = ChooseReplicas();
@@ -218,6 +251,7 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
                                 Limit = limit,
                                 KeyOnly = options.KeysOnly,
                                 Version = Timestamp,
+                                Mapping = mapping,
                             }
                         ),
                     replicas,
@@ -236,6 +270,14 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
             cursor.Advance(region, page, limit);
             return page.Pairs;
         }
+    }
+
+    private void KeepMapped(KeyMapping? mapping, ByteString requestKey, ByteString value, ByteString mappedValue)
+    {
+        if (mapping is null || MappedKeys.Of(mapping, requestKey.Span, value.Span) is not { } named)
+            return;
+        Mapped ??= new MappedValues();
+        Mapped.Add(UnsafeByteOperations.UnsafeWrap(named), mappedValue);
     }
 
     /// <returns>True if there were locks: the request must be sent again, with a new context.</returns>

@@ -86,7 +86,10 @@ internal sealed class Transaction : ILayeredTransaction
     public ITransactionalReader WithoutValidation() => new UnvalidatedReader(this, _context);
 
     public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
-        GetAsync(key, isValidated: true, cancellationToken);
+        GetMappedAsync(key, mapping: null, cancellationToken);
+
+    public Task<byte[]?> GetMappedAsync(TikvBytes key, KeyMapping? mapping, CancellationToken cancellation) =>
+        GetAsync(key, mapping, isValidated: true, cancellation);
 
     public Task<IReadOnlyList<byte[]?>> BatchGetAsync(
         IReadOnlyList<TikvBytes> keys,
@@ -103,12 +106,24 @@ internal sealed class Transaction : ILayeredTransaction
         TikvBytes end,
         ScanOptions? options = null,
         CancellationToken cancellationToken = default
-    ) => ScanAsync(new KeyRange(start, end), options, isValidated: true, cancellationToken);
+    ) => ScanMappedAsync(new KeyRange(start, end), options, mapping: null, cancellationToken);
+
+    public IAsyncEnumerable<Pair> ScanMappedAsync(
+        KeyRange range,
+        ScanOptions? options,
+        KeyMapping? mapping,
+        CancellationToken cancellation
+    ) => ScanAsync(range, options, mapping, isValidated: true, cancellation);
 
     public Task<long> CountAsync(KeyRange range, int? limit = null, CancellationToken cancellationToken = default) =>
         CountAsync(range, limit, isValidated: true, cancellationToken);
 
-    internal async Task<byte[]?> GetAsync(TikvBytes key, bool isValidated, CancellationToken cancellationToken)
+    internal async Task<byte[]?> GetAsync(
+        TikvBytes key,
+        KeyMapping? mapping,
+        bool isValidated,
+        CancellationToken cancellationToken
+    )
     {
         using var running = _lifetime.StartCall();
         var requestKey = _context.RequestKey(key);
@@ -119,7 +134,7 @@ internal sealed class Transaction : ILayeredTransaction
             await BeginReadAsync(scanned: null, cancellationToken).ConfigureAwait(false);
         }
 
-        var value = await _snapshot.Current.GetAsync(key, cancellationToken).ConfigureAwait(false);
+        var value = await _snapshot.Current.GetMappedAsync(key, mapping, cancellationToken).ConfigureAwait(false);
         _lifetime.ThrowIfEnded();
         return value;
     }
@@ -169,6 +184,7 @@ internal sealed class Transaction : ILayeredTransaction
     internal IAsyncEnumerable<Pair> ScanAsync(
         KeyRange range,
         ScanOptions? options,
+        KeyMapping? mapping,
         bool isValidated,
         CancellationToken cancellationToken
     )
@@ -176,7 +192,7 @@ internal sealed class Transaction : ILayeredTransaction
         _lifetime.ThrowIfEnded();
         options ??= new ScanOptions();
         options.Check(range.Start.Span, range.End.Span);
-        return EnumerateAsync(range, options, isValidated, cancellationToken);
+        return EnumerateAsync(range, options, mapping, isValidated, cancellationToken);
     }
 
     internal async Task<long> CountAsync(
@@ -232,7 +248,14 @@ internal sealed class Transaction : ILayeredTransaction
         using var head = await _calls.EnterAsync(cancellationToken).ConfigureAwait(false);
         var requestKeys = new List<ByteString>();
         long bytes = 0;
-        var pairs = MergeAsync(new(start, end), options, isAtHead: true, isValidated: true, cancellationToken);
+        var pairs = MergeAsync(
+            new(start, end),
+            options,
+            mapping: null,
+            isAtHead: true,
+            isValidated: true,
+            cancellationToken
+        );
         await foreach (var pair in pairs.ConfigureAwait(false))
         {
             _lifetime.ThrowIfEnded();
@@ -632,11 +655,12 @@ internal sealed class Transaction : ILayeredTransaction
     private async IAsyncEnumerable<Pair> EnumerateAsync(
         KeyRange range,
         ScanOptions options,
+        KeyMapping? mapping,
         bool isValidated,
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        var pairs = MergeAsync(range, options, isAtHead: false, isValidated, cancellationToken)
+        var pairs = MergeAsync(range, options, mapping, isAtHead: false, isValidated, cancellationToken)
             .GetAsyncEnumerator(CancellationToken.None);
         await using var disposal = pairs.ConfigureAwait(false);
         for (var left = options.Limit ?? long.MaxValue; ; left--)
@@ -657,6 +681,7 @@ internal sealed class Transaction : ILayeredTransaction
     private async IAsyncEnumerable<Pair> MergeAsync(
         KeyRange range,
         ScanOptions options,
+        KeyMapping? mapping,
         bool isAtHead,
         bool isValidated,
         [EnumeratorCancellation] CancellationToken cancellationToken
@@ -670,7 +695,14 @@ internal sealed class Transaction : ILayeredTransaction
         // snapshot.
         var expected = (int)Math.Min((options.Limit ?? int.MaxValue) + (long)own.Count, int.MaxValue);
         var unlimited = options with { Limit = null };
-        var snapshot = _snapshot.Current.PagesAsync(range.Start, range.End, unlimited, expected, cancellationToken);
+        var snapshot = _snapshot.Current.PagesAsync(
+            range.Start,
+            range.End,
+            unlimited,
+            mapping,
+            expected,
+            cancellationToken
+        );
         try
         {
             await foreach (

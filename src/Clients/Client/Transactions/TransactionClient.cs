@@ -9,10 +9,8 @@ internal sealed class TransactionClient(TxnContext context) : ITransactionClient
 
     public ITikvSerializer Serializer => context.Options.Serializer;
 
-    public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
-        context.Telemetry.ObserveAsync("txn.get", (context, key, cancellationToken), static get =>
-            LatestGet.RunAsync(get.context, get.key, get.cancellationToken)
-        );
+    public async Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
+        (await LatestGet.RunAsync(context, key, mapping: null, cancellationToken).ConfigureAwait(false)).Value;
 
     public async Task<IReadOnlyList<byte[]?>> BatchGetAsync(
         IReadOnlyList<TikvBytes> keys,

@@ -37,6 +37,8 @@ internal sealed class TxnContext
 
     public RegionBatcher Batches => field ??= new RegionBatcher(Router, _connection.Environment);
 
+    public LatestScan LatestScan => field ??= new LatestScan(this);
+
     public LockResolver Locks { get; }
 
     public ServiceSafePointUpdater SafePoints { get; }
@@ -91,6 +93,15 @@ internal sealed class TxnContext
         if (_layer is null)
             Interlocked.CompareExchange(ref _layer, create(this), null);
         return (T)_layer;
+    }
+
+    /// <summary>Returns the context of a read without a timestamp.</summary>
+    public Context NewLatestContext()
+    {
+        var context = Router.NewContext();
+        // Only this level reports the locks of all writes: SI ignores primary locks here, and RC ignores all.
+        context.IsolationLevel = IsolationLevel.RccheckTs;
+        return context;
     }
 
     public ScanPageSizer NewPageSize() => _connection.NewPageSize();

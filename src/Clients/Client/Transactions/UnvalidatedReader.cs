@@ -1,3 +1,5 @@
+using TiKvActors.Protocol.Kvrpcpb;
+
 namespace TiKvActors.Client.Transactions;
 
 /// <inheritdoc cref="ITransaction.WithoutValidation"/>
@@ -12,7 +14,10 @@ internal sealed class UnvalidatedReader(Transaction transaction, TxnContext cont
     public ITikvSerializer Serializer => transaction.Serializer;
 
     public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken) =>
-        transaction.GetAsync(key, isValidated: false, cancellationToken);
+        GetMappedAsync(key, mapping: null, cancellationToken);
+
+    public Task<byte[]?> GetMappedAsync(TikvBytes key, KeyMapping? mapping, CancellationToken cancellation) =>
+        transaction.GetAsync(key, mapping, isValidated: false, cancellation);
 
     public Task<IReadOnlyList<byte[]?>> BatchGetAsync(
         IReadOnlyList<TikvBytes> keys,
@@ -29,7 +34,14 @@ internal sealed class UnvalidatedReader(Transaction transaction, TxnContext cont
         TikvBytes end,
         ScanOptions? options,
         CancellationToken cancellationToken
-    ) => transaction.ScanAsync(new KeyRange(start, end), options, isValidated: false, cancellationToken);
+    ) => ScanMappedAsync(new KeyRange(start, end), options, mapping: null, cancellationToken);
+
+    public IAsyncEnumerable<Pair> ScanMappedAsync(
+        KeyRange range,
+        ScanOptions? options,
+        KeyMapping? mapping,
+        CancellationToken cancellation
+    ) => transaction.ScanAsync(range, options, mapping, isValidated: false, cancellation);
 
     public Task<long> CountAsync(KeyRange range, int? limit, CancellationToken cancellationToken) =>
         transaction.CountAsync(range, limit, isValidated: false, cancellationToken);

@@ -64,7 +64,7 @@ internal sealed class InProcessKvService(
                 throw new OperationCanceledException(attempt.Token);
             var message = new MemoryTrackedRequest(copy, memory);
             var sender = gateway.SenderFor(reply);
-            var isRead = copy is GetRequest or RawGetRequest or IScanRequest;
+            var isRead = copy is GetRequest or RawGetRequest or BatchGetRequest or RawBatchGetRequest or IScanRequest;
             if (isRead)
                 SharedThreads.SendAsGuest(actors.System, () => shard.Tell(message, sender), reply.Task);
             else

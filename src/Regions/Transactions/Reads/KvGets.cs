@@ -20,6 +20,8 @@ internal sealed class KvGet(GetRequest request, TimeSpan deadline, RequestScope 
 
     public override ulong FenceTs => ReadTs == ulong.MaxValue ? request.FenceTs : ReadTs;
 
+    public override bool MapsKeys => request.Mapping is not null;
+
     public override ByteString PickKey(Random random) => _key;
 
     public override bool MayReadAny(SortedKeys keys) => keys.Contains(_key);
@@ -30,18 +32,26 @@ internal sealed class KvGet(GetRequest request, TimeSpan deadline, RequestScope 
     {
         using var reader = new MvccReader(snapshot) { Bounds = (_key, _key), HasNoLocks = HasNoLocks };
         var row = reader.Read(_key.Span, View);
-        Scope.Respond(
-            row switch
+        var response = row switch
+        {
+            { Error: { } error } => new GetResponse { Error = error },
+            { Value: { } value } => new GetResponse
             {
-                { Error: { } error } => new GetResponse { Error = error },
-                { Value: { } value } => new GetResponse
-                {
-                    Value = value,
-                    CommitTs = request.NeedCommitTs ? row.CommitTs : 0,
-                },
-                _ => new GetResponse { NotFound = true },
-            }
-        );
+                Value = value,
+                CommitTs = request.NeedCommitTs ? row.CommitTs : 0,
+            },
+            _ => new GetResponse { NotFound = true },
+        };
+        if (row.Value is not null && request.Mapping is { } mapping)
+        {
+            using var others = new MvccReader(snapshot) { HasNoLocks = HasNoLocks };
+            var roomBytes = Scope.MaxResponseBytes - response.CalculateSize();
+            var mapper = new MappedReader(mapping, others, View, region, PendingCommits, roomBytes);
+            if (mapper.Read(request.Key, row.Value) is { } mapped)
+                response.MappedValue = mapped;
+        }
+
+        Scope.Respond(response);
     }
 }
 

@@ -47,6 +47,7 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
             }
         }
 
+        TryMap(snapshot, region, page);
         Respond(page);
     }
 

@@ -26,6 +26,8 @@ internal abstract class RangeRead(ScanRequest request, TimeSpan deadline, Reques
 
     public override bool IsScan => true;
 
+    public override bool MapsKeys => request.Mapping is not null;
+
     protected ScanRequest Request => request;
 
     public override ByteString PickKey(Random random) => _first;
@@ -49,6 +51,31 @@ internal abstract class RangeRead(ScanRequest request, TimeSpan deadline, Reques
         var upper = after is null || !request.Reverse ? region.EndKey : after;
         foreach (var (start, end) in request.Reverse ? _parts.Reverse() : _parts)
             yield return (KeyRanges.MaxStart(start, lower), KeyRanges.MinEnd(end, upper));
+    }
+
+    /// <summary>Gives the pairs of a complete page their mapped values, if the request asks for them.</summary>
+    /// <returns>False if a value is omitted.</returns>
+    protected bool TryMap(IDataSnapshot snapshot, Region region, ScanPage page)
+    {
+        if (request.Mapping is not { } mapping)
+            return true;
+        // A value may have the name.
+        if (request.KeyOnly)
+            return false;
+        using var reader = new MvccReader(snapshot) { HasNoLocks = HasNoLocks };
+        var mapper = new MappedReader(mapping, reader, View, region, PendingCommits, page.BytesLeft);
+        var isComplete = true;
+        foreach (var pair in page.Pairs)
+        {
+            if (pair.Error is not null || mapper.Read(pair.Key, pair.Value) is not { } mapped)
+                isComplete = false;
+            else if (Scope.TryReserveRow(mapped.Length))
+                pair.MappedValue = mapped;
+            else
+                return false;
+        }
+
+        return isComplete;
     }
 
     protected SnapshotScanner OpenScanner(

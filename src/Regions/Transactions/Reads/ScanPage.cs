@@ -15,7 +15,11 @@ internal sealed class ScanPage(RepeatedField<KvPair> pairs, int maxBytes, bool i
 
     private int _left = maxBytes;
 
+    public IReadOnlyList<KvPair> Pairs => pairs;
+
     public int Count => pairs.Count;
+
+    public int BytesLeft => _left;
 
     /// <summary>
     /// The start key that continues the scan with the first pair that did not fit; null as long as all did.

@@ -94,8 +94,8 @@ internal sealed record IndexSamples(ulong Id, int Version, int Form, List<IndexS
     {
         try
         {
-            var values = index.ValuesOf(index.Table.Parse(record, serializer)).Select(TupleKey.FromParts).Distinct();
-            var sorted = values.OrderBy(value => Convert.ToHexString(((TikvBytes)value).Span), StringComparer.Ordinal);
+            var values = index.ValuesOf(index.Table.Parse(record, serializer)).Distinct();
+            var sorted = values.OrderBy(value => Convert.ToHexString(value.Span), StringComparer.Ordinal);
             return TupleKey.FromParts([.. sorted.Select(value => value.Decode())]);
         }
         catch (Exception e) when (e is not OutOfMemoryException)

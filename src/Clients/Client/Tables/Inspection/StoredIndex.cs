@@ -37,13 +37,13 @@ internal sealed class StoredIndex
     /// <returns>Null if the pair is not an entry of this index, or names no record.</returns>
     public DecodedEntry? Decode(Pair pair)
     {
-        if (Section.PartsOf(pair.Key) is not { } parts || Section.OwnerOf(pair)?.Decode() is not { } owner)
+        if (Section.Parse(pair.Key)?.Decode() is not { } parts || Section.OwnerOf(pair) is not { } owner)
             return null;
         TikvBytes record = _records.KeyOf(owner);
         return new DecodedEntry(
             Name,
             Type.Format(parts.Take(Type.Elements.Count)),
-            _key.Format(owner),
+            _key.Format(owner.Decode()),
             record.ToArray()
         );
     }

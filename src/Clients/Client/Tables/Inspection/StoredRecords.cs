@@ -68,7 +68,7 @@ internal sealed class StoredRecords(ISnapshot snapshot, string table, TableDefin
     {
         if (TupleEncoding.TryReadParts(key) is [var name, var partition, ..])
         {
-            TikvBytes section = Section.KeyOf(new List<object?> { partition });
+            TikvBytes section = Section.KeyOf(TupleKey.FromParts([partition]));
             if (section.Span.SequenceCompareTo(key) > 0)
                 return range with { Start = section };
             if (!key.AsSpan().StartsWith(section.Span))

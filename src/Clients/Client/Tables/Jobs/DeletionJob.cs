@@ -57,7 +57,7 @@ internal sealed class DeletionJob(TableJob job)
         TupleKey? KeyOf(Pair pair) => section.Parse(pair.Key);
 
         bool IsCleared(TableSchema other, TupleKey key) =>
-            other == table && (partition is null || TupleKey.FromParts(key.Decode()[..1]) == partition);
+            other == table && (partition is null || key.First == partition);
     }
 
     private async Task<TableReport> DeleteKeysAsync(ITransaction transaction, List<Pair> pairs)

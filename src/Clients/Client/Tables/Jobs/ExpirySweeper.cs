@@ -45,7 +45,7 @@ internal sealed partial class ExpirySweeper(ITransactionClient transactions, Tab
         var byExpiry = map.RequireReady(declared);
         if (now >= _nextRetry)
             _from = null;
-        var expired = byExpiry.KeysOf(new TupleRange { From = _from, Before = now }, partition: []);
+        var expired = byExpiry.KeysOf(new TupleRange { From = _from, Before = now }, partition: default);
         var refused = 0L;
         string? firstReason = null;
         var recovery = new BatchRecovery(

@@ -1,4 +1,6 @@
+using Google.Protobuf;
 using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tables;
 
@@ -56,41 +58,69 @@ internal sealed class TableKeys
 /// <param name="isPartitioned">If true, a tuple's first element comes before the section's name.</param>
 internal sealed class TableSection(TupleKey prefix, string name, bool isPartitioned)
 {
+    private readonly TupleKey _name = new(name);
+
     public bool IsPartitioned => isPartitioned;
 
     /// <summary>A range with all keys of the section. If there are partitions, it has other sections too.</summary>
-    public KeyRange Bounds => KeyRange.Prefix(isPartitioned ? prefix : prefix.Append(name));
+    public KeyRange Bounds => BoundsOf(partition: default);
 
-    private int NamePosition => isPartitioned ? 1 : 0;
+    private uint NamePosition => isPartitioned ? 1u : 0;
 
-    public TupleKey KeyOf(TupleKey tuple) => isPartitioned ? KeyOf(tuple.Decode()) : prefix.Append(name).Concat(tuple);
+    /// <summary>Returns a range with all keys of one partition, or else the <see cref="Bounds"/>.</summary>
+    public KeyRange BoundsOf(TupleKey partition) =>
+        KeyRange.Prefix(isPartitioned && partition == default ? prefix : KeyOf(partition));
 
-    public TupleKey KeyOf(List<object?> parts) =>
-        prefix.Concat(TupleKey.FromParts([.. parts[..NamePosition], name, .. parts[NamePosition..]]));
-
-    /// <summary>Reverses <see cref="KeyOf(TupleKey)"/>. Returns null for a key of another section or table.</summary>
-    public TupleKey? Parse(TikvBytes key) => PartsOf(key) is { } parts ? TupleKey.FromParts(parts) : null;
-
-    /// <inheritdoc cref="Parse"/>
-    public List<object?>? PartsOf(TikvBytes key)
+    public TupleKey KeyOf(TupleKey tuple)
     {
-        TikvBytes start = prefix;
-        var parts = key.Span.StartsWith(start.Span) ? TupleEncoding.TryReadParts(key.Span[start.Length..]) : null;
-        if (parts is null || parts.ElementAtOrDefault(NamePosition) as string != name)
-            return null;
-        parts.RemoveAt(NamePosition);
-        return parts;
+        var leading = TupleEncoding.LengthOfParts(tuple.Span, NamePosition);
+        byte[] key = [.. prefix.Span, .. tuple.Span[..leading], .. _name.Span, .. tuple.Span[leading..]];
+        return TupleKey.FromEncoded(key);
     }
+
+    /// <summary>Tells a store how an entry of an index names its key in this section.</summary>
+    /// <param name="keyspaceBytes">The length of the prefix that the client adds to each key.</param>
+    public KeyMapping MappingAfter(int keyspaceBytes) =>
+        new()
+        {
+            PrefixLength = (uint)(keyspaceBytes + prefix.Span.Length),
+            LeadingElements = NamePosition,
+            Infix = UnsafeByteOperations.UnsafeWrap(((TikvBytes)_name).Memory),
+        };
+
+    /// <summary>Reverses <see cref="KeyOf"/>. Returns null for a key of another section or table.</summary>
+    public TupleKey? Parse(TikvBytes key) =>
+        TrySplit(key.Span, out var leading, out var rest) && TupleEncoding.IsWellFormed(rest)
+            ? TupleKey.FromEncoded((byte[])[.. leading, .. rest])
+            : null;
 
     /// <summary>Returns the primary key to which an entry of an index points; null if it is malformed.</summary>
     public TupleKey? OwnerOf(Pair entry)
     {
-        var part =
-            entry.Value.Length == 0
-                ? PartsOf(entry.Key)?.LastOrDefault()
-                : TupleEncoding.TryReadParts(entry.Value)?.FirstOrDefault();
-        return part is List<object?> { Count: > 0 } owner ? TupleKey.FromParts(owner) : null;
+        TrySplit(entry.Key, out _, out var rest);
+        var owner = MappedKeys.NameIn(rest, entry.Value);
+        return owner.IsEmpty ? null : TupleKey.FromEncoded(owner);
     }
 
-    public bool Contains(Pair pair) => PartsOf(pair.Key) is not null;
+    public bool Contains(Pair pair) => Parse(pair.Key) is not null;
+
+    /// <summary>Finds the parts before and after the section's name.</summary>
+    /// <returns>False for a key of another section or table. Both parts are empty then.</returns>
+    private bool TrySplit(ReadOnlySpan<byte> key, out ReadOnlySpan<byte> leading, out ReadOnlySpan<byte> rest)
+    {
+        leading = [];
+        rest = [];
+        if (!key.StartsWith(prefix.Span))
+            return false;
+        var tuple = key[prefix.Span.Length..];
+        var nameEnd = TupleEncoding.LengthOfParts(tuple, NamePosition + 1);
+        if (nameEnd < 0)
+            return false;
+        var nameStart = TupleEncoding.LengthOfParts(tuple, NamePosition);
+        if (!tuple[nameStart..nameEnd].SequenceEqual(_name.Span))
+            return false;
+        leading = tuple[..nameStart];
+        rest = tuple[nameEnd..];
+        return true;
+    }
 }

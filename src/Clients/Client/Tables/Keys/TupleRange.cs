@@ -35,9 +35,10 @@ public sealed class TupleRange
 
     /// <summary>Returns the stored keys that the range selects.</summary>
     /// <param name="partition">The encoded partition of an index, which its type lacks; otherwise empty.</param>
-    internal KeyRange KeysIn(TableSection section, TupleType type, List<object?> partition)
+    internal KeyRange KeysIn(TableSection section, TupleType type, TupleKey partition)
     {
-        var prefix = section.KeyOf([.. partition, .. _leading.Select((part, i) => type.Convert(i, part?.Source))]);
+        var leading = TupleKey.FromParts([.. _leading.Select((part, i) => type.Convert(i, part?.Source))]);
+        var prefix = section.KeyOf(partition.Concat(leading));
         var start = (TikvBytes)prefix;
         var end = KeyRange.Prefix(prefix).End;
         if (!HasBounds)

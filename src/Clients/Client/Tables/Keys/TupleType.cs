@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Client.Tables;
 
@@ -23,9 +24,14 @@ internal sealed class TupleType
     /// <summary>The form that a table's definition stores, such as <c>(string, descending DateTime)</c>.</summary>
     public string Name { get; }
 
-    /// <summary>Returns the elements of a value of this type as the tuple encoding takes them.</summary>
-    public List<object?> Encode(object? value) =>
-        [.. Elements.Select((element, i) => element.Encode(value is ITuple tuple ? tuple[i] : value))];
+    /// <summary>Encodes a value of this type.</summary>
+    public TupleKey Encode(object? value)
+    {
+        var writer = new TupleWriter(stackalloc byte[TupleWriter.UsualBytes]);
+        for (var i = 0; i < Elements.Length; i++)
+            writer.Write(Elements[i].Encode(value is ITuple tuple ? tuple[i] : value));
+        return TupleKey.FromEncoded(writer.ToArray());
+    }
 
     /// <inheritdoc cref="ElementType.Convert"/>
     public object? Convert(int position, object? value) => ElementAt(position).Convert(value, Subject);
