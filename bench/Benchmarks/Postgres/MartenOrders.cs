@@ -23,7 +23,17 @@ internal sealed class MartenOrders(NpgsqlDataSource pool, int count) : Orders(co
     public override async Task LoadAsync(CancellationToken cancellation)
     {
         foreach (var orders in Generate().Chunk(OrdersPerLoad))
-            await _store.BulkInsertAsync(orders, cancellation: cancellation);
+            await InsertAsync(orders, cancellation);
+    }
+
+    public override Task InsertAsync(IEnumerable<Order> orders, CancellationToken cancellation) =>
+        _store.BulkInsertAsync<Order>([.. orders], cancellation: cancellation);
+
+    public override async Task<IReadOnlyList<Order>> ScanAsync(long firstId, CancellationToken cancellation)
+    {
+        await using var session = _store.QuerySession();
+        var orders = session.Query<Order>().Where(order => order.Id >= firstId);
+        return await orders.OrderBy(order => order.Id).Take(ScanLength).ToListAsync(cancellation);
     }
 
     public override async Task<Order?> FindAsync(string number, CancellationToken cancellation)

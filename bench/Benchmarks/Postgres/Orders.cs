@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using System.Text.Json;
 
 namespace TiKvActors.Benchmarks.Postgres;
 
@@ -16,6 +17,8 @@ public sealed record OrderLine(Guid Id, long OrderId, int Quantity);
 internal abstract class Orders(int count)
 {
     public const int PageSize = 20;
+    public const int ScanLength = 1000;
+    public const int BatchSize = 500;
     public const int OrdersPerCustomer = 100;
 
     private long _lastId = count;
@@ -24,6 +27,11 @@ internal abstract class Orders(int count)
         Convert.ToHexStringLower(SHA256.HashData(BitConverter.GetBytes(id)).AsSpan(..12));
 
     public long RandomId() => 1 + Random.Shared.Next(count);
+
+    /// <summary>Returns ids in a Zipf distribution. The frequent ones are scattered over the table.</summary>
+    public long SkewedId() => 1 + (long)Math.Pow(count, Random.Shared.NextDouble()) * 1_000_003 % count;
+
+    public long RandomScanStart() => 1 + Random.Shared.Next(count - ScanLength + 1);
 
     public long RandomCustomer() => CustomerOf(RandomId());
 
@@ -35,13 +43,25 @@ internal abstract class Orders(int count)
 
     public abstract Task<IReadOnlyList<Order>> NewestOfAsync(long customerId, CancellationToken cancellation);
 
+    /// <summary>Returns <see cref="ScanLength"/> orders in the order of their ids.</summary>
+    public abstract Task<IReadOnlyList<Order>> ScanAsync(long firstId, CancellationToken cancellation);
+
     public abstract Task InsertAsync(Order order, CancellationToken cancellation);
+
+    /// <summary>Inserts orders in one transaction.</summary>
+    public abstract Task InsertAsync(IEnumerable<Order> orders, CancellationToken cancellation);
 
     /// <summary>Reads two orders, one after the other, and changes both amounts. Retries after a conflict.</summary>
     public abstract Task TransferAsync(long fromId, long toId, CancellationToken cancellation);
 
     /// <summary>Inserts a line, whose order must exist.</summary>
     public abstract Task InsertAsync(OrderLine line, CancellationToken cancellation);
+
+    protected static string JsonOf<T>(T document) => JsonSerializer.Serialize(document, JsonSerializerOptions.Web);
+
+    /// <summary>Returns the row of an order in an SQL table.</summary>
+    protected static object[] ColumnsOf(Order order) =>
+        [order.Id, order.Number, order.CustomerId, order.Created, order.Score, JsonOf(order)];
 
     protected IEnumerable<Order> Generate() => Enumerable.Range(1, count).Select(id => Create(id));
 

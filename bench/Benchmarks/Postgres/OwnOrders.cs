@@ -5,8 +5,8 @@ namespace TiKvActors.Benchmarks.Postgres;
 /// <summary>Orders in a table.</summary>
 internal sealed class OwnOrders : Orders
 {
-    private const int OrdersPerLoad = 500;
     private static readonly ScanOptions _newest = new() { Limit = PageSize, Reverse = true };
+    private static readonly ScanOptions _scan = new() { Limit = ScanLength };
 
     private readonly ITransactionClient _transactions;
     private readonly TikvTable<Order, long> _orders = new("order", order => order.Id);
@@ -25,9 +25,22 @@ internal sealed class OwnOrders : Orders
     }
 
     public override Task LoadAsync(CancellationToken cancellation) =>
-        Parallel.ForEachAsync(Generate().Chunk(OrdersPerLoad), cancellation, async (orders, token) =>
-            await RunAsync(txn => _orders.BatchInsertAsync(txn, orders, token), token)
+        Parallel.ForEachAsync(Generate().Chunk(BatchSize), cancellation, async (orders, token) =>
+            await InsertAsync(orders, token)
         );
+
+    public async Task<bool> IsInOneRegionAsync(CancellationToken cancellation)
+    {
+        var (start, end) = KeyRange.Prefix(new TupleKey($"table:{_orders.Name}"));
+        return await _transactions.FindRegionStartAsync(start, cancellation)
+            == await _transactions.FindRegionStartAsync(end, cancellation);
+    }
+
+    public override Task InsertAsync(IEnumerable<Order> orders, CancellationToken cancellation) =>
+        RunAsync(transaction => _orders.BatchInsertAsync(transaction, orders, cancellation), cancellation);
+
+    public override async Task<IReadOnlyList<Order>> ScanAsync(long firstId, CancellationToken cancellation) =>
+        await _orders.ScanAsync(_transactions, new() { From = firstId }, _scan, cancellation).ToListAsync(cancellation);
 
     public override Task<Order?> FindAsync(string number, CancellationToken cancellation) =>
         _byNumber.GetAsync(_transactions, number, cancellation);

@@ -31,10 +31,15 @@ internal static class PostgresCommand
         var records = NumberOptions.Option(
             "--records",
             "Orders with which the table workloads begin",
-            1_000_000,
-            Orders.OrdersPerCustomer,
+            PostgresRun.DefaultOrderCount,
+            Orders.ScanLength,
             100_000_000
         );
+        var settings = new Option<string[]>("--set")
+        {
+            Description = "A setting of our nodes, for tables and jobs; may be repeated",
+            HelpName = "KEY=VALUE",
+        };
         var marten = new Option<bool>("--marten") { Description = "Run the table workloads on Marten instead of SQL" };
         var covering = new Option<bool>("--covering") { Description = "Query our table through covering indexes" };
         var postgres = new Option<string>("--postgres")
@@ -49,9 +54,9 @@ internal static class PostgresCommand
             """
             Compare the speed of transactions with that of PostgreSQL
 
-            Compares an embedded node with one PostgreSQL, and three nodes with a PostgreSQL that has two standbys.
-            Starts them in temporary directories, and runs the same workloads on them in turns. All rows take about
-            45 minutes. Nothing else should run on the machine.
+            Compares an embedded node with one PostgreSQL, and its tables with SQLite too. Compares three nodes with a
+            PostgreSQL that has two standbys. Starts them in temporary directories, and runs the same workloads on them
+            in turns. All rows take about an hour. Nothing else should run on the machine.
 
             Example: ./tkv measure postgres read transfer --shape embedded --callers 32
             """
@@ -64,6 +69,7 @@ internal static class PostgresCommand
             seconds,
             warmup,
             records,
+            settings,
             marten,
             covering,
             postgres,
@@ -83,6 +89,7 @@ internal static class PostgresCommand
                     TurnDuration = TimeSpan.FromSeconds(parsed.GetValue(seconds)),
                     Warmup = TimeSpan.FromSeconds(parsed.GetValue(warmup)),
                     OrderCount = parsed.GetValue(records),
+                    Settings = parsed.GetValue(settings) ?? [],
                     UsesMarten = parsed.GetValue(marten),
                     IsCovering = parsed.GetValue(covering),
                 };

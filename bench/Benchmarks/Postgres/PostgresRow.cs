@@ -8,16 +8,21 @@ internal sealed record PostgresRow(string Shape, Workload Workload, int Callers)
 {
     public const string MarkdownHeader =
         "| shape | workload | callers | TiKvActors | PostgreSQL | ratio | range of the ratio "
-        + "| our CPU time per operation | busiest server, ours | PostgreSQL's |\n"
-        + "| --- | --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |";
+        + "| our CPU time per operation | busiest server, ours | PostgreSQL's | SQLite | ratio |\n"
+        + "| --- | --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |";
 
     public List<Turn> Ours { get; } = [];
 
     /// <summary>Empty if only this build is measured.</summary>
     public List<Turn> Postgres { get; } = [];
 
+    /// <summary>Empty unless an embedded table is compared.</summary>
+    public List<Turn> Sqlite { get; } = [];
+
     /// <inheritdoc cref="Row.Ratios"/>
     private IEnumerable<double> Ratios => Ours.Zip(Postgres, (ours, postgres) => ours.PerSecond / postgres.PerSecond);
+
+    private double SqliteRatio => Median.Of(Ours.Zip(Sqlite, (ours, sqlite) => ours.PerSecond / sqlite.PerSecond));
 
     public string ToMarkdown()
     {
@@ -32,6 +37,7 @@ internal sealed record PostgresRow(string Shape, Workload Workload, int Callers)
             $"{ours.Cpu.TotalMicroseconds:N0} µs",
             BusiestCell(Ours),
             BusiestCell(Postgres),
+            .. SqliteCells(),
         ];
         return $"| {string.Join(" | ", cells.Select(FormattableString.Invariant))} |";
     }
@@ -53,6 +59,12 @@ internal sealed record PostgresRow(string Shape, Workload Workload, int Callers)
             json.WriteEndArray();
         }
 
+        if (Sqlite.Count > 0)
+        {
+            Turn.MedianOf(Sqlite).Write(json, "sqlite");
+            json.WriteNumber("sqliteRatio", Math.Round(SqliteRatio, 3));
+        }
+
         json.WriteEndObject();
     }
 
@@ -61,6 +73,13 @@ internal sealed record PostgresRow(string Shape, Workload Workload, int Callers)
         if (turns.TrueForAll(turn => turn.BusiestCpu == TimeSpan.Zero))
             return $"-";
         return $"{Turn.MedianOf(turns).BusiestCpu.TotalMicroseconds:N0} µs";
+    }
+
+    private FormattableString[] SqliteCells()
+    {
+        if (Sqlite.Count == 0)
+            return [$"-", $"-"];
+        return [$"{Turn.MedianOf(Sqlite).PerSecond:N0} /s", $"{SqliteRatio:0.00}"];
     }
 
     private FormattableString[] ComparisonCells()

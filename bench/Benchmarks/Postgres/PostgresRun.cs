@@ -4,11 +4,14 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Benchmarks.Postgres;
 
-/// <summary>Runs the same workloads on this build and on PostgreSQL, in turns.</summary>
+/// <summary>Runs the same workloads on this build and on PostgreSQL, in turns. SQLite joins for embedded tables.</summary>
 internal sealed class PostgresRun
 {
     public const string Embedded = "embedded";
     public const string Cluster = "cluster";
+
+    /// <summary>With default settings, a table of this size stays in one region.</summary>
+    public const int DefaultOrderCount = 1_000_000;
 
     /// <summary>The jobs with which a queue begins, so that no worker finds it empty.</summary>
     private const int Backlog = 5000;
@@ -38,6 +41,9 @@ internal sealed class PostgresRun
 
     /// <summary>Whether the two indexes that our queries use hold copies of the orders.</summary>
     public required bool IsCovering { get; init; }
+
+    /// <summary>Settings of our nodes for the workloads of tables and jobs, as <c>key=value</c>.</summary>
+    public required string[] Settings { get; init; }
 
     /// <summary>Runs the workloads on new databases.</summary>
     /// <exception cref="CommandException">A database did not start, or an operation failed.</exception>
@@ -78,7 +84,7 @@ internal sealed class PostgresRun
 
         async Task<Orders> LoadOurOrdersAsync(OwnServers servers)
         {
-            var client = await servers.StartAsync(shape, settings: [], cancellation);
+            var client = await servers.StartAsync(shape, Settings, cancellation);
             var orders = new OwnOrders(client.Transactions, OrderCount, IsCovering);
             await orders.LoadAsync(cancellation);
             return orders;
@@ -93,7 +99,7 @@ internal sealed class PostgresRun
 
         async Task<IJobs> LoadOurJobsAsync(OwnServers servers)
         {
-            var jobs = new OwnJobs(await servers.StartAsync(shape, settings: [], cancellation));
+            var jobs = new OwnJobs(await servers.StartAsync(shape, Settings, cancellation));
             await jobs.StartAsync(Callers.Max(), cancellation);
             return await FillAsync(jobs);
         }
@@ -110,6 +116,13 @@ internal sealed class PostgresRun
             await Parallel.ForAsync(0, Backlog, cancellation, async (_, token) => await jobs.EnqueueAsync(token));
             return jobs;
         }
+    }
+
+    private async Task CheckRegionsAsync(object ours, CancellationToken cancellation)
+    {
+        var claimsOne = Settings.Length == 0 && OrderCount <= DefaultOrderCount;
+        if (claimsOne && ours is OwnOrders orders && !await orders.IsInOneRegionAsync(cancellation))
+            throw new CommandException(ExitCode.Failed, "the table was split, but the results are for one region");
     }
 
     /// <summary>Runs the workloads that use one kind of data, on servers of their own.</summary>
@@ -134,6 +147,9 @@ internal sealed class PostgresRun
             await new PostgresDatabase(pool).AnalyzeAsync(cancellation);
         }
 
+        using var sqlite = shape == Embedded && theirs is Orders ? new SqliteOrders(OrderCount) : null;
+        if (sqlite is not null)
+            await sqlite.LoadAsync(cancellation);
         await using var servers = new OwnServers();
         var ours = await loadOurs(servers);
         await using var workers = ours as IAsyncDisposable;
@@ -145,6 +161,7 @@ internal sealed class PostgresRun
                 var row = new PostgresRow(shape, workload, callers);
                 while (row.Ours.Count < Rounds)
                     await RunRoundAsync(workload, row, TurnDuration);
+                await CheckRegionsAsync(ours, cancellation);
                 done(row);
             }
         }
@@ -155,6 +172,8 @@ internal sealed class PostgresRun
             row.Ours.Add(await MeasureAsync(ours, servers.ReadCpu, servers.ReadCpuOfEach));
             if (theirs is not null)
                 row.Postgres.Add(await MeasureAsync(theirs, () => TimeSpan.Zero, postgresServers!.ReadCpuOfEach));
+            if (sqlite is TData third)
+                row.Sqlite.Add(await MeasureAsync(third, () => TimeSpan.Zero, () => []));
 
             Task<Turn> MeasureAsync(TData data, Func<TimeSpan> readCpu, Func<TimeSpan[]> readServers) =>
                 Turn.MeasureAsync(load, workload.OperationOn(data), readCpu, readServers, cancellation);

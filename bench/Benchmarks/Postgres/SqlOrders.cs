@@ -19,16 +19,23 @@ internal sealed class SqlOrders(NpgsqlDataSource pool, int count) : Orders(count
     private static readonly string _page =
         $"SELECT json FROM orders WHERE customer = $1 ORDER BY created DESC LIMIT {PageSize}";
 
+    private static readonly string _scan = $"SELECT json FROM orders WHERE id >= $1 ORDER BY id LIMIT {ScanLength}";
+
     public override async Task LoadAsync(CancellationToken cancellation)
     {
         await ExecuteAsync(Schema, [], cancellation);
+        await InsertAsync(Generate(), cancellation);
+    }
+
+    public override async Task InsertAsync(IEnumerable<Order> orders, CancellationToken cancellation)
+    {
         await using var connection = await pool.OpenConnectionAsync(cancellation);
         await using var copy = await connection.BeginBinaryImportAsync(
             "COPY orders FROM STDIN (FORMAT binary)",
             cancellation
         );
         copy.Timeout = Timeout.InfiniteTimeSpan;
-        foreach (var order in Generate())
+        foreach (var order in orders)
             await copy.WriteRowAsync(cancellation, ColumnsOf(order));
         await copy.CompleteAsync(cancellation);
     }
@@ -45,6 +52,12 @@ internal sealed class SqlOrders(NpgsqlDataSource pool, int count) : Orders(count
         return await ReadAsync(command, customerId, cancellation);
     }
 
+    public override async Task<IReadOnlyList<Order>> ScanAsync(long firstId, CancellationToken cancellation)
+    {
+        await using var command = pool.CreateCommand(_scan);
+        return await ReadAsync(command, firstId, cancellation);
+    }
+
     public override Task InsertAsync(Order order, CancellationToken cancellation) =>
         ExecuteAsync("INSERT INTO orders VALUES ($1, $2, $3, $4, $5, $6)", ColumnsOf(order), cancellation);
 
@@ -53,11 +66,6 @@ internal sealed class SqlOrders(NpgsqlDataSource pool, int count) : Orders(count
 
     public override Task TransferAsync(long fromId, long toId, CancellationToken cancellation) =>
         PostgresDatabase.RetryConflictsAsync(() => TransferOnceAsync(fromId, toId, cancellation));
-
-    private static string JsonOf<T>(T document) => JsonSerializer.Serialize(document, JsonSerializerOptions.Web);
-
-    private static object[] ColumnsOf(Order order) =>
-        [order.Id, order.Number, order.CustomerId, order.Created, order.Score, JsonOf(order)];
 
     private static async Task<List<Order>> ReadAsync<T>(
         NpgsqlCommand command,

@@ -22,11 +22,14 @@ internal abstract record Workload(string Id, string Title)
         new Workload<IDatabase>("count", "count 10,000 keys", Count),
         // This follows the reads of accounts, because it adds keys between them.
         new Workload<IDatabase>("insert", "insert a row with three index entries", Insert),
-        new Workload<Orders>("table-get", "look up by a unique index", FindOrder),
+        new Workload<Orders>("table-get", "look up by a unique index", orders => FindOrder(orders, orders.RandomId)),
+        new Workload<Orders>("table-skewed", "look up, skewed", orders => FindOrder(orders, orders.SkewedId)),
         new Workload<Orders>("table-page", $"a customer's newest {Orders.PageSize}", ListOrders),
+        new Workload<Orders>("table-scan", "scan 1,000 records", ScanOrders),
         new Workload<Orders>("table-insert", "insert with three indexes", InsertOrder),
         new Workload<Orders>("table-transfer", "read two, change both", ChangeOrders),
         new Workload<Orders>("table-child", "insert a child with a reference", InsertLine),
+        new Workload<Orders>("table-load", $"insert a batch of {Orders.BatchSize}", InsertBatch),
         new Workload<IJobs>("job-enqueue", "enqueue a job", jobs =>
             (_, _, cancellation) => jobs.EnqueueAsync(cancellation)
         ),
@@ -86,10 +89,10 @@ internal abstract record Workload(string Id, string Title)
     private static LoadGenerator.Operation Insert(IDatabase database) =>
         (_, value, cancellation) => database.InsertAsync([NewKey(), NewKey(), NewKey(), NewKey()], value, cancellation);
 
-    private static LoadGenerator.Operation FindOrder(Orders orders) =>
+    private static LoadGenerator.Operation FindOrder(Orders orders, Func<long> nextId) =>
         async (_, _, cancellation) =>
         {
-            if (await orders.FindAsync(Orders.NumberOf(orders.RandomId()), cancellation) is null)
+            if (await orders.FindAsync(Orders.NumberOf(nextId()), cancellation) is null)
                 throw new CommandException(ExitCode.Failed, "a look-up did not find its order");
         };
 
@@ -100,6 +103,18 @@ internal abstract record Workload(string Id, string Title)
             if (page.Count != Orders.PageSize)
                 throw new CommandException(ExitCode.Failed, $"a page has only {page.Count} orders");
         };
+
+    private static LoadGenerator.Operation ScanOrders(Orders orders) =>
+        async (_, _, cancellation) =>
+        {
+            var found = await orders.ScanAsync(orders.RandomScanStart(), cancellation);
+            if (found.Count != Orders.ScanLength)
+                throw new CommandException(ExitCode.Failed, $"a scan has only {found.Count} orders");
+        };
+
+    private static LoadGenerator.Operation InsertBatch(Orders orders) =>
+        (_, _, cancellation) =>
+            orders.InsertAsync([.. Enumerable.Range(0, Orders.BatchSize).Select(_ => orders.NewOrder())], cancellation);
 
     private static LoadGenerator.Operation InsertOrder(Orders orders) =>
         (_, _, cancellation) => orders.InsertAsync(orders.NewOrder(), cancellation);
