@@ -26,6 +26,8 @@ public sealed class ClassificationTests(SecuredCluster cluster)
         "kvrpcpb.Mutation.value",
         "coprocessor.Request.data",
         "kvrpcpb.ReadIndexRequest.ranges",
+        // It follows the prefix of a row that the request has read: see KeyMappingTests.
+        "tikvactors.KeyMapping.infix",
     ];
 
     private static readonly ServiceDescriptor[] _services =
