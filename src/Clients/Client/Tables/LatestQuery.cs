@@ -125,7 +125,7 @@ internal sealed class LatestQuery(TxnContext context, TableSchema table, Definit
     {
         var pair = new Pair(KeyOf(stored), stored.Value.ToByteArray());
         if (index is null)
-            return table.Keys.Records.Parse(pair.Key) is { } key ? table.Read(key, pair.Value, Serializer) : null;
+            return table.ReadIfRecord(pair, Serializer);
         if (!stored.HasMappedValue)
             return index.ReadCopy(pair, Serializer);
         return index.Section.OwnerOf(pair) is { } owner

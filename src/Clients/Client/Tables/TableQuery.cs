@@ -283,14 +283,24 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, Tuple
             isMixed || view.Expiry is not null ? options with { Limit = null } : options,
             cancellation
         );
-        await using var cursor = (isMixed ? pairs.Where(table.Keys.Records.Contains) : pairs)
-            .ConfigureAwait(false)
-            .GetAsyncEnumerator();
-        var batch = new List<Pair>();
-        for (var count = FirstBatchEntries; ; count = MaxBatchEntries)
+        if (index is null)
         {
-            // Records need no further request, so they are returned one by one.
-            var wanted = index is null ? 1 : count;
+            await foreach (var pair in pairs.ConfigureAwait(false))
+            {
+                if (view.Visible(table.ReadIfRecord(pair, view.Serializer)) is not { } record)
+                    continue;
+                yield return (pair.Key, record);
+                if (--left == 0)
+                    break;
+            }
+
+            yield break;
+        }
+
+        await using var cursor = pairs.ConfigureAwait(false).GetAsyncEnumerator();
+        var batch = new List<Pair>();
+        for (var wanted = FirstBatchEntries; ; wanted = MaxBatchEntries)
+        {
             var bytes = batch.Sum(pair => (long)pair.Value.Length);
             while (batch.Count < wanted && bytes < TableJob.MaxBatchBytes && await cursor.MoveNextAsync())
             {

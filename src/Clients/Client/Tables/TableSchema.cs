@@ -209,14 +209,12 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
         );
 
     /// <summary>Reads the records among stored pairs, and ignores those of other sections.</summary>
-    public IEnumerable<Row> ReadAll(IEnumerable<Pair> pairs, ITikvSerializer serializer)
-    {
-        foreach (var pair in pairs)
-        {
-            if (Keys.Records.Parse(pair.Key) is { } key)
-                yield return Read(key, pair.Value, serializer);
-        }
-    }
+    public IEnumerable<Row> ReadAll(IEnumerable<Pair> pairs, ITikvSerializer serializer) =>
+        pairs.Select(pair => ReadIfRecord(pair, serializer)).OfType<Row>();
+
+    /// <returns>Null for a pair of another section.</returns>
+    public Row? ReadIfRecord(Pair pair, ITikvSerializer serializer) =>
+        Keys.Records.Parse(pair.Key) is { } key ? Read(key, pair.Value, serializer) : null;
 
     /// <returns>The row of each key; null if it is absent.</returns>
     public async Task<List<Row?>> LoadAsync(IKeyReader reader, List<TupleKey> keys, CancellationToken cancellation)
