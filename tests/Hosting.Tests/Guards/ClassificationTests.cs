@@ -21,6 +21,7 @@ public sealed class ClassificationTests(SecuredCluster cluster)
         "kvrpcpb.RawPutRequest.value",
         "kvrpcpb.KvPair.value",
         "kvrpcpb.KvPair.error",
+        "kvrpcpb.KvPair.mapped_value",
         "kvrpcpb.RawCASRequest.value",
         "kvrpcpb.RawCASRequest.previous_value",
         "kvrpcpb.Mutation.value",
