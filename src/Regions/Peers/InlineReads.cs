@@ -20,10 +20,10 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
         MaxBytes = 256 << 10;
 
     /// <summary>
-    /// The number of calls that leave all gets, or a region's scans, to the readers after one could not be served
-    /// inline. Each such miss costs an exception.
+    /// The most calls that leave all gets, or a region's scans, to the readers after one could not be served inline.
+    /// Each such miss costs an exception.
     /// </summary>
-    public const int CallsAfterMiss = 64;
+    public const int MaxCallsAfterMiss = 64;
 
     /// <summary>A prime, because the ids of regions often have a constant distance.</summary>
     private const int ScanStripes = 61;
@@ -131,6 +131,7 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
         {
             task.Request.IsInline = true;
             ReadExecutor.Execute(task, snapshot, clock);
+            backoff.NoteHit();
             return true;
         }
         catch (Exception)
@@ -143,13 +144,29 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
         }
     }
 
+    /// <summary>Skips one call after a rare miss, and the most while more than a quarter of the reads miss.</summary>
     private sealed class MissBackoff
     {
+        private const int Growth = 8;
+
         private int _callsToSkip;
+
+        /// <summary>Threads may overwrite each other's updates, which only changes the length of a pause.</summary>
+        private int _nextPause = 1;
 
         public bool IsActive => Volatile.Read(ref _callsToSkip) > 0;
 
-        public void Start() => Volatile.Write(ref _callsToSkip, CallsAfterMiss);
+        public void Start()
+        {
+            Volatile.Write(ref _callsToSkip, _nextPause);
+            _nextPause = Math.Min(Growth * _nextPause, MaxCallsAfterMiss);
+        }
+
+        public void NoteHit()
+        {
+            if (_nextPause is > 1 and var pause)
+                _nextPause = pause / 2;
+        }
 
         public bool SkipsCall() => IsActive && Interlocked.Decrement(ref _callsToSkip) >= 0;
     }

@@ -44,11 +44,16 @@ public sealed class InlineReadsTests : IDisposable
     }
 
     [Fact]
-    public void Readers_get_everything_for_a_while_after_a_key_was_not_in_memory()
+    public void Readers_get_everything_for_longer_the_more_often_keys_are_not_in_memory()
     {
-        Assert.Equal(1, Answered(Small, OnDisk, Small));
-        for (var i = 0; i < InlineReads.CallsAfterMiss; i++)
-            Assert.Equal(0, Answered(Small));
+        foreach (var calls in new[] { 1, 8, InlineReads.MaxCallsAfterMiss, InlineReads.MaxCallsAfterMiss })
+        {
+            Assert.Equal(0, Answered(OnDisk, Small));
+            Assert.All(Enumerable.Range(0, calls), _ => Assert.Equal(0, Answered(Small)));
+        }
+
+        Assert.Equal(10, Answered([.. Enumerable.Repeat(Small, 10), OnDisk, Small]));
+        Assert.Equal(0, Answered(Small));
         Assert.Equal(1, Answered(Small));
     }
 
