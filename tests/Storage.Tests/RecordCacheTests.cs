@@ -12,6 +12,7 @@ namespace TiKvActors.Storage.Tests;
 public sealed class RecordCacheTests : IDisposable
 {
     private const int Keys = 12;
+    private const int Capacity = 4 << 20;
 
     private readonly TestStore _store = new();
     private readonly List<long> _reserved = [];
@@ -133,30 +134,40 @@ public sealed class RecordCacheTests : IDisposable
     [Fact]
     public void Scan_evicts_nothing_but_keys_that_are_read_often_get_in()
     {
-        const int Capacity = 4 << 20;
-        const int HotKeys = 1000;
+        const int HotKeys = 500;
         using var cache = new RecordCache(Capacity, _reserved.Add);
-        ReadAll(0, HotKeys);
-        ReadAll(HotKeys, 100 * HotKeys);
-        Assert.Equal(HotKeys, ReadAll(0, HotKeys));
+        ReadAll(cache, Enumerable.Range(0, HotKeys));
+        ReadAll(cache, Enumerable.Range(HotKeys, 100 * HotKeys));
+        Assert.Equal(HotKeys, ReadAll(cache, Enumerable.Range(0, HotKeys)));
 
-        var hits = Enumerable.Range(0, 8).Select(_ => ReadAll(200 * HotKeys, HotKeys)).ToList();
-        Assert.InRange(hits[^1], 0.9 * HotKeys, HotKeys);
-        Assert.InRange(cache.UsedBytes, 0.99 * Capacity, Capacity);
-        Assert.Equal(Capacity, _reserved[^1]);
-        Assert.InRange(_reserved[0], 1, Capacity / 4);
+        var hits = Enumerable.Range(0, 12).Select(_ => ReadAll(cache, Enumerable.Range(200 * HotKeys, HotKeys)));
+        Assert.InRange(hits.ToList()[^1], 0.9 * HotKeys, HotKeys);
+    }
 
-        int ReadAll(int first, int count)
+    [Theory]
+    [InlineData(1.2, Capacity)]
+    [InlineData(10, Capacity / 8)]
+    public void Cache_takes_memory_from_the_block_cache_only_if_enough_reads_hit(double timesCapacity, int bytes)
+    {
+        using var cache = new RecordCache(Capacity, _reserved.Add);
+        var random = new Random(1);
+        var keys = (int)(timesCapacity * Capacity / 600);
+        ReadAll(cache, Enumerable.Range(0, 100_000).Select(_ => random.Next(keys)));
+        Assert.Equal(bytes, _reserved[^1]);
+        Assert.InRange(cache.UsedBytes, 0.99 * bytes, bytes);
+    }
+
+    /// <returns>The number of hits.</returns>
+    private static long ReadAll(RecordCache cache, IEnumerable<int> numbers)
+    {
+        var before = cache.Hits;
+        foreach (var key in numbers.Select(Key))
         {
-            var before = cache.Hits;
-            foreach (var key in Enumerable.Range(first, count).Select(Key))
-            {
-                if (cache.Find(key, cache.Stamp) is null)
-                    cache.Add(key, Record(), cache.Stamp);
-            }
-
-            return (int)(cache.Hits - before);
+            if (cache.Find(key, cache.Stamp) is null)
+                cache.Add(key, Record(), cache.Stamp);
         }
+
+        return cache.Hits - before;
     }
 
     private static byte[] Key(int number) => MvccRows.Key($"key{number:D6}");

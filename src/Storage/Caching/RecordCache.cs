@@ -18,11 +18,7 @@ internal sealed class RecordCache : IDisposable
     private const int MaxShards = 64;
     private const long MinShardBytes = 1 << 20;
 
-    /// <summary>The cache reserves its memory in this many steps.</summary>
-    private const int ReservationSteps = 8;
-
     private readonly RecordShard[] _shards;
-    private readonly long _capacityBytes;
     private readonly Action<long> _reserve;
     private readonly Lock _gate = new();
 
@@ -38,7 +34,6 @@ internal sealed class RecordCache : IDisposable
     {
         var shards = (int)Math.Clamp(capacityBytes / MinShardBytes, 1, MaxShards);
         _shards = [.. Enumerable.Range(0, shards).Select(_ => new RecordShard(capacityBytes / shards))];
-        _capacityBytes = capacityBytes;
         _reserve = reserve;
     }
 
@@ -68,7 +63,7 @@ internal sealed class RecordCache : IDisposable
         var hash = KeyFingerprint.Of(regionKey);
         var shard = ShardOf(hash);
         shard.Add(hash, regionKey, record, stamp);
-        var neededBytes = shard.UsedBytes * _shards.Length;
+        var neededBytes = shard.LimitBytes * _shards.Length;
         if (neededBytes > Volatile.Read(ref _reservedBytes))
             Reserve(neededBytes);
     }
@@ -117,11 +112,8 @@ internal sealed class RecordCache : IDisposable
         {
             if (neededBytes <= _reservedBytes)
                 return;
-            Volatile.Write(
-                ref _reservedBytes,
-                Math.Min(neededBytes + _capacityBytes / ReservationSteps, _capacityBytes)
-            );
-            _reserve(_reservedBytes);
+            Volatile.Write(ref _reservedBytes, neededBytes);
+            _reserve(neededBytes);
         }
     }
 

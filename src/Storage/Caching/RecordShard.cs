@@ -5,7 +5,8 @@ namespace TiKvActors.Storage.Caching;
 
 /// <summary>
 /// A part of a <see cref="RecordCache"/>: a hash table in native memory. When it is full, it admits only keys that were
-/// offered shortly before, so a scan evicts nothing. It evicts by the clock algorithm. Thread-safe.
+/// offered shortly before, so a scan evicts nothing. It evicts by the clock algorithm. It begins with an eighth of its
+/// capacity, and takes more only if enough reads hit. Thread-safe.
 /// </summary>
 internal sealed unsafe class RecordShard(long capacityBytes) : IDisposable
 {
@@ -16,6 +17,15 @@ internal sealed unsafe class RecordShard(long capacityBytes) : IDisposable
 
     /// <summary>The memory of the allocator's header, and of up to two buckets.</summary>
     private const int EntryOverheadBytes = 48;
+
+    /// <summary>The number of reads after which a full shard decides whether it grows.</summary>
+    private const int SampleReads = 1024;
+
+    /// <summary>
+    /// A shard grows if this many of its reads would hit at full size, assuming that hits grow with the size. Otherwise
+    /// the block cache makes better use of the memory.
+    /// </summary>
+    private const double MinHitRatio = 0.6;
 
     /// <summary>A larger value takes longer to copy than to find in the engine.</summary>
     private readonly long _maxEntryBytes = Math.Min(capacityBytes / 4, 32 << 10);
@@ -29,6 +39,9 @@ internal sealed unsafe class RecordShard(long capacityBytes) : IDisposable
     private int _bucketCount;
     private int _entryCount;
     private int _hand;
+
+    /// <summary>The counts when the current sample began; null if none has.</summary>
+    private (long Hits, long Misses)? _sampleStart;
 
     private struct Bucket
     {
@@ -52,6 +65,8 @@ internal sealed unsafe class RecordShard(long capacityBytes) : IDisposable
         public ushort KeyBytes;
         public bool WasRead;
     }
+
+    public long LimitBytes { get; private set; } = Math.Max(capacityBytes / 8, Math.Min(capacityBytes, 64 << 10));
 
     public long UsedBytes { get; private set; }
 
@@ -87,17 +102,19 @@ internal sealed unsafe class RecordShard(long capacityBytes) : IDisposable
             if (LastChangeOf(hash) > stamp)
                 return;
             if (_entryCount == _bucketCount)
-                Grow();
+                AddBuckets();
             var bucket = BucketOf(hash);
             if (!HasRoomFor(bucket, hash))
                 return;
-            if (UsedBytes + bytes > capacityBytes && bucket->Refused != hash)
+            if (UsedBytes + bytes > LimitBytes)
+                RaiseLimitIfItPays();
+            if (UsedBytes + bytes > LimitBytes && bucket->Refused != hash)
             {
                 bucket->Refused = hash;
                 return;
             }
 
-            while (UsedBytes + bytes > capacityBytes)
+            while (UsedBytes + bytes > LimitBytes)
                 AdvanceHand();
             var entry = NewEntry(hash, key, record, stamp);
             entry->Next = bucket->First;
@@ -232,7 +249,19 @@ internal sealed unsafe class RecordShard(long capacityBytes) : IDisposable
         }
     }
 
-    private void Grow()
+    private void RaiseLimitIfItPays()
+    {
+        _sampleStart ??= (Hits, Misses);
+        var hits = Hits - _sampleStart.Value.Hits;
+        var reads = hits + Misses - _sampleStart.Value.Misses;
+        if (reads < SampleReads)
+            return;
+        _sampleStart = null;
+        if (hits >= MinHitRatio * reads * LimitBytes / capacityBytes)
+            LimitBytes = Math.Min(2 * LimitBytes, capacityBytes);
+    }
+
+    private void AddBuckets()
     {
         var old = _buckets;
         var oldCount = _bucketCount;
