@@ -1,8 +1,5 @@
 using System.Collections.Concurrent;
-using System.Net;
 using System.Text;
-using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 
 namespace TiKvActors.Backup.Tests.Locations;
@@ -21,18 +18,9 @@ public enum S3Fault
 }
 
 /// <summary>Serves the bucket "bucket" from memory. A page of a listing has one entry.</summary>
-internal sealed class FailingS3Server : IAsyncDisposable
+internal sealed class FailingS3Server : MockServer
 {
-    private readonly WebApplication _app;
     private int _requests;
-
-    public FailingS3Server()
-    {
-        var builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
-        builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel => kestrel.Listen(IPAddress.Loopback, 0));
-        _app = builder.Build();
-        _app.Run(ServeAsync);
-    }
 
     public ConcurrentDictionary<string, byte[]> Objects { get; } = [];
 
@@ -41,13 +29,7 @@ internal sealed class FailingS3Server : IAsyncDisposable
 
     public int Requests => _requests;
 
-    public string Url => _app.Urls.Single();
-
-    public Task StartAsync() => _app.StartAsync();
-
-    public ValueTask DisposeAsync() => _app.DisposeAsync();
-
-    private async Task ServeAsync(HttpContext context)
+    protected override async Task ServeAsync(HttpContext context)
     {
         Interlocked.Increment(ref _requests);
         var request = context.Request;
@@ -117,10 +99,4 @@ internal sealed class FailingS3Server : IAsyncDisposable
             $"<ListBucketResult>{entries.ElementAtOrDefault(page)}{(page + 1 < entries.Count ? more : "")}</ListBucketResult>"
         );
     }
-
-    private static (int, byte[]) Error(int status, string code, string details = "") =>
-        (status, Xml($"<Error><Code>{code}</Code><Message>refused</Message>{details}</Error>"));
-
-    private static byte[] Xml(string element) =>
-        Encoding.UTF8.GetBytes($"<?xml version=\"1.0\" encoding=\"UTF-8\"?>{element}");
 }

@@ -2,6 +2,7 @@ using System.Buffers.Text;
 using System.Text.RegularExpressions;
 using Azure;
 using Azure.Core;
+using Azure.Core.Pipeline;
 using Azure.Identity;
 using Azure.Storage;
 using Azure.Storage.Blobs;
@@ -15,8 +16,12 @@ internal sealed partial class AzureStorage : IBackupStorage
 {
     private const string KeyVariable = "AZURE_STORAGE_KEY";
 
+    private static readonly HttpClientTransport _transport = new(BufferingHandler.CreateClient());
+
     /// <summary>All locations share it, because it remembers which source of credentials has worked.</summary>
-    private static readonly Lazy<TokenCredential> _defaultCredential = new(() => new DefaultAzureCredential());
+    private static readonly Lazy<TokenCredential> _defaultCredential = new(() =>
+        new DefaultAzureCredential(new DefaultAzureCredentialOptions { Transport = _transport })
+    );
 
     private readonly Lazy<BlobContainerClient> _container;
     private readonly string _name;
@@ -45,7 +50,7 @@ internal sealed partial class AzureStorage : IBackupStorage
         _container = new(() => Connect(container, account, key ?? Environment.GetEnvironmentVariable(KeyVariable)));
     }
 
-    /// <summary>The timeout of each step of an attempt on the network.</summary>
+    /// <summary>The timeout of one attempt to move a file, which has about 8 MiB.</summary>
     public TimeSpan AttemptTimeout { get; init; } = TimeSpan.FromSeconds(60);
 
     /// <summary>The pause after the first failed attempt. Each further one is twice as long.</summary>
@@ -123,7 +128,7 @@ internal sealed partial class AzureStorage : IBackupStorage
             cancellation
         );
 
-    /// <summary>All of the SDK's clients share their connections.</summary>
+    /// <summary>All locations share their connections.</summary>
     public void Dispose() { }
 
     private static InvalidRequestException Malformed() =>
@@ -155,6 +160,7 @@ internal sealed partial class AzureStorage : IBackupStorage
     {
         var options = new BlobClientOptions
         {
+            Transport = _transport,
             Retry =
             {
                 MaxRetries = 7,
@@ -197,11 +203,6 @@ internal sealed partial class AzureStorage : IBackupStorage
         {
             cancellation.ThrowIfCancellationRequested();
             throw new BackupException($"cannot {verb} {Describe(path)}: {Explain(e)}");
-        }
-        finally
-        {
-            // The SDK may finish on the thread that polls a node's sockets. Move the caller off it, as it may block.
-            await Task.Yield();
         }
     }
 }

@@ -96,8 +96,6 @@ internal sealed class S3Storage : IBackupStorage
                     using var response = await _s3.GetObjectAsync(_bucket, _prefix + path, attempt);
                     var bytes = new MemoryStream((int)Math.Clamp(response.ContentLength, 0, Array.MaxLength));
                     await response.ResponseStream.CopyToAsync(bytes, attempt);
-                    // In a node, this may be a socket's I/O thread, which must not block.
-                    await Task.Yield();
                     return bytes.Length == bytes.Capacity ? bytes.GetBuffer() : bytes.ToArray();
                 }
                 catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey")
