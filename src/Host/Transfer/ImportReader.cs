@@ -1,8 +1,5 @@
-using System.Buffers;
-using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
 using System.Text;
-using System.Text.Unicode;
 using CsvHelper;
 using TiKvActors.Client.Tables;
 using TiKvActors.Host.Terminal;
@@ -21,13 +18,22 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
     /// <summary>JSON needs up to six characters for a byte.</summary>
     private const int MaxRowBytes = 7 * RequestLimits.MaxEntryBytes;
 
-    private const int BufferBytes = 64 << 10;
-    private const string DecodedGzipMagic = "\u001F\uFFFD";
+    private const int BufferSize = 64 << 10;
+    private const int MaxHeaderLine = 20;
 
-    /// <summary>Whether invalid input arrives as U+FFFD, as it does from a terminal and from UTF-16.</summary>
-    private bool _isTranscoded;
+    /// <summary>Stands for bytes that are not UTF-8. U+FFFD alone would not do, because a file may contain it.</summary>
+    private const string InvalidBytes = "\uFFFD\uFFFF";
 
+    private static readonly Encoding _utf8 = Encoding.GetEncoding(
+        "utf-8",
+        EncoderFallback.ExceptionFallback,
+        new DecoderReplacementFallback(InvalidBytes)
+    );
+
+    private readonly char[] _delimiters = options.Delimiter is { } given ? [given] : [',', ';', '\t', '|'];
+    private readonly HashSet<string> _warnings = [];
     private CsvMalformedReason? _quotingError;
+    private long _line;
 
     /// <summary>Returns the rows from <see cref="ImportOptions.FirstLine"/> on.</summary>
     /// <param name="duplicates">Also gets the keys of earlier lines, so that a resumed import misses none.</param>
@@ -37,45 +43,55 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
         [EnumeratorCancellation] CancellationToken cancellation
     )
     {
-        var pipe = PipeReader.Create(input, new StreamPipeReaderOptions(bufferSize: BufferBytes, leaveOpen: true));
+        using var decoder = new StreamReader(input, _utf8, bufferSize: BufferSize, leaveOpen: true);
+        var buffer = new char[BufferSize];
         // A read from standard input can't be cancelled, so only the wait for it is.
-        var firstLine = await PeekLineAsync(pipe, cancellation).WaitAsync(cancellation);
+        var length = await decoder.ReadBlockAsync(buffer, cancellation).AsTask().WaitAsync(cancellation);
+        var head = new string(buffer, 0, length);
+        var firstLines = head.Split(["\r\n", "\r", "\n"], StringSplitOptions.None);
         // This is all that the reader of a pipe sees of a command that has failed at its start.
-        if (firstLine.Length == 0)
-            throw new CommandException(ExitCode.Failed, "the input is empty");
+        var firstLine = Array.Find(firstLines, line => line.Length > 0)
+            ?? throw new CommandException(ExitCode.Failed, "the input is empty");
         var format = ChooseFormat(firstLine);
-        if (PairParser.IsHeader(firstLine) && input.CanSeek && !_isTranscoded && !EndsWithMarker())
+        // A terminal and the decoder of UTF-16 replace invalid input with U+FFFD.
+        var isTranscoded = decoder.CurrentEncoding is not UTF8Encoding || (path == "-" && !Console.IsInputRedirected);
+        var invalidText = Encoding.UTF8.GetBytes(isTranscoded ? "\uFFFD" : InvalidBytes);
+        if (PairParser.IsHeader(firstLine) && input.CanSeek && !isTranscoded && !EndsWithMarker())
             throw new TruncatedExportException();
-        // The parser's offsets are those of UTF-8.
-        await using var lineEnds = _isTranscoded ? null : new LineEndStream(pipe.AsStream());
-        using var records = CsvReader.Create(lineEnds ?? pipe.AsStream(), ReaderOptions(format, firstLine));
-        var table = format is FileFormat.Csv or FileFormat.Tsv ? new TableParser(options, warn) : null;
-        var pairs = new PairParser(format, options.IsHex, warn);
+        var table = format is FileFormat.Csv or FileFormat.Tsv ? new TableParser(options, WarnOnce) : null;
+        var titleLines = table is { NeedsHeader: true } ? CountTitleLines([.. firstLines.Take(MaxHeaderLine)]) : 0;
+        // A terminal reports the end of its input only once.
+        using var text = new LineEndReader(new StringReader(head), length < BufferSize ? TextReader.Null : decoder);
+        var firstRow = firstLines.Skip(titleLines).First(line => line.Length > 0);
+        using var records = CsvReader.Create(text, ReaderOptions(format, firstRow));
+        var pairs = new PairParser(format, options.IsHex, WarnOnce);
         var lastLine = 0L;
         while (await MoveNextAsync(records, lastLine, cancellation))
         {
-            var line = records.LineNumber;
-            lastLine = line + CountLineBreaks(records.RawRecord);
+            _line = records.LineNumber;
+            lastLine = _line + CountLineBreaks(records.RawRecord);
+            if (lastLine <= titleLines)
+            {
+                WarnOnce($"skipping what is above the header in line {titleLines + 1}");
+                continue;
+            }
+
             var isSkipped = lastLine < options.FirstLine && table is not { NeedsHeader: true };
             KeyValueLine pair;
             try
             {
-                CheckRecord(records.RawRecord);
-                var end = records.ByteOffset + records.RawRecord.Length;
-                if (lineEnds?.IsStrayReturn(end) == true)
+                CheckRecord(records.RawRecord, invalidText);
+                if (text.EndsWithStrayReturn(lastLine))
                     throw new FormatException("a carriage return inside a line needs a quoted field of CSV, or JSON");
                 // A last line without a line break may have only a part of its value.
-                if (
-                    end == lineEnds?.Position
-                    && pairs.IsInExport
-                    && !Ascii.Equals(records.RawRecord, PairParser.EndMarker)
-                )
+                var mayBeCut = pairs.IsInExport && lastLine > text.LineBreaks;
+                if (mayBeCut && !Ascii.Equals(records.RawRecord, PairParser.EndMarker))
                     throw new TruncatedExportException();
                 var parsed = format switch
                 {
                     _ when table is not null => table.Parse(records),
                     FileFormat.Jsonl => JsonLines.Parse(records.RawRecord, options.KeyFields),
-                    _ => pairs.Parse(records.RawRecord, line),
+                    _ => pairs.Parse(records.RawRecord),
                 };
                 if (parsed is null)
                     continue;
@@ -88,11 +104,11 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
             }
             catch (FormatException e)
             {
-                var lines = line == lastLine ? $"line {line}" : $"lines {line} to {lastLine}";
+                var lines = _line == lastLine ? $"line {_line}" : $"lines {_line} to {lastLine}";
                 throw new CommandException(ExitCode.Failed, $"{lines}: {e.Message}");
             }
 
-            duplicates.Add(pair.Key, line, isImported: !isSkipped);
+            duplicates.Add(pair.Key, _line, isImported: !isSkipped);
             if (!isSkipped)
                 yield return new ImportRow(pair, lastLine);
         }
@@ -105,31 +121,17 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
     private bool EndsWithMarker()
     {
         var position = input.Position;
-        var tail = new byte[Math.Min(input.Length, BufferBytes)];
+        var tail = new byte[Math.Min(input.Length, BufferSize)];
         input.Seek(-tail.Length, SeekOrigin.End);
         input.ReadExactly(tail);
         input.Position = position;
         return Encoding.UTF8.GetString(tail).TrimEnd().EndsWith(PairParser.EndMarker, StringComparison.Ordinal);
     }
 
-    /// <summary>Returns the beginning of the first line that isn't empty, without consuming it.</summary>
-    private async Task<string> PeekLineAsync(PipeReader pipe, CancellationToken cancellation)
+    private void WarnOnce(string message)
     {
-        while (true)
-        {
-            var read = await pipe.ReadAsync(cancellation);
-            using var decoder = new StreamReader(new MemoryStream(read.Buffer.ToArray()));
-            var lines = (await decoder.ReadToEndAsync(cancellation)).TrimStart('\r', '\n').Split(['\r', '\n'], 2);
-            if (lines.Length > 1 || read.IsCompleted || read.Buffer.Length >= BufferBytes)
-            {
-                var isTyped = path == "-" && !Console.IsInputRedirected;
-                _isTranscoded = isTyped || decoder.CurrentEncoding is not UTF8Encoding;
-                pipe.AdvanceTo(read.Buffer.Start);
-                return lines[0];
-            }
-
-            pipe.AdvanceTo(read.Buffer.Start, read.Buffer.End);
-        }
+        if (_warnings.Add(message))
+            warn($"line {_line}: {message}");
     }
 
     /// <returns>Null for lines of a key and a value, which may or may not be escaped.</returns>
@@ -138,8 +140,7 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
         var format = options.Format ?? DetectFormat(firstLine);
         var isTable = format is FileFormat.Csv or FileFormat.Tsv;
         var hasFields = isTable || format == FileFormat.Jsonl;
-        var isBinary = firstLine.Contains('\0') || firstLine.StartsWith(DecodedGzipMagic, StringComparison.Ordinal);
-        if (isBinary && format != FileFormat.Pairs)
+        if (firstLine.Contains('\0') && format != FileFormat.Pairs)
             throw new CommandException(
                 ExitCode.Failed,
                 "line 1: the file is not text in UTF-8; unpack it first, or convert it with iconv"
@@ -157,28 +158,42 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
 
     private FileFormat? DetectFormat(string firstLine)
     {
-        var hasTab = firstLine.Contains('\t');
         var hasFields = options.KeyFields.Length > 0 || options.DescribesTable;
-        if (PairParser.IsHeader(firstLine) || (hasTab && !hasFields))
+        if (PairParser.IsHeader(firstLine) || (firstLine.Contains('\t') && !hasFields))
             return null;
         return Path.GetExtension(path).ToLowerInvariant() switch
         {
             ".csv" => FileFormat.Csv,
             ".jsonl" or ".ndjson" or ".json" => FileFormat.Jsonl,
             _ when !options.DescribesTable && firstLine.TrimStart().StartsWith('{') => FileFormat.Jsonl,
-            _ when hasTab => FileFormat.Tsv,
             _ => hasFields ? FileFormat.Csv : null,
         };
     }
 
-    /// <summary>Returns the only delimiter that fits the first line. A wrong guess would store wrong fields.</summary>
-    /// <returns>Null if the line names the delimiter, as Excel's <c>sep=;</c> does.</returns>
-    private char? DetectDelimiter(string firstLine)
+    /// <summary>Counts the comments, and the narrower lines, above the first line that names the key fields.</summary>
+    private int CountTitleLines(string[] lines)
     {
-        if (firstLine.StartsWith("sep=", StringComparison.OrdinalIgnoreCase))
+        var header = Array.FindIndex(lines, line => _delimiters.Any(delimiter => NamesKeyFields(line, delimiter)));
+        var isTitle = lines.Take(header).All(line => line.StartsWith('#') || Width(line) < Width(lines[header]));
+        return header > 0 && isTitle && !IsDelimiterHint(lines[0]) ? header : 0;
+
+        int Width(string line) => line.Split(_delimiters, StringSplitOptions.RemoveEmptyEntries).Length;
+    }
+
+    private static bool IsDelimiterHint(string line) => line.StartsWith("sep=", StringComparison.OrdinalIgnoreCase);
+
+    private bool NamesKeyFields(string line, char delimiter) =>
+        !options.KeyFields.Except(line.Split(delimiter).Select(name => name.Trim(' ', '"'))).Any();
+
+    /// <summary>Returns the only delimiter that fits the first row. A wrong guess would store wrong fields.</summary>
+    /// <returns>Null if the line names the delimiter, as Excel's <c>sep=;</c> does.</returns>
+    private char? DetectDelimiter(string row, string unquoted)
+    {
+        if (IsDelimiterHint(row))
             return null;
-        var unquoted = string.Concat(firstLine.Split('"').Where((_, index) => index % 2 == 0));
-        var candidates = ",;\t|".Where(unquoted.Contains).ToList();
+        if (row.Contains('\t') && options.Format is null && !path.EndsWith(".csv", StringComparison.OrdinalIgnoreCase))
+            return '\t';
+        var candidates = _delimiters.Where(unquoted.Contains).ToList();
         if (candidates.Count > 1)
             candidates = [.. candidates.Where(Fits)];
         else if (candidates.Count == 0 || options.Columns is [_])
@@ -188,20 +203,26 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
         bool Fits(char delimiter) =>
             options.Columns is { } columns
                 ? unquoted.Split(delimiter).Length == columns.Length
-                : !options.KeyFields.Except(firstLine.Split(delimiter).Select(name => name.Trim('"'))).Any();
+                : NamesKeyFields(row, delimiter);
     }
 
-    private CsvReaderOptions ReaderOptions(FileFormat? format, string firstLine) =>
-        new()
+    private CsvReaderOptions ReaderOptions(FileFormat? format, string firstRow)
+    {
+        var isCsv = format == FileFormat.Csv;
+        var unquoted = string.Concat(firstRow.Split('"').Where((_, index) => index % 2 == 0));
+        var delimiter = options.Delimiter ?? (isCsv ? DetectDelimiter(firstRow, unquoted) : '\t');
+        var laterFields = unquoted.Split(delimiter ?? ',')[1..];
+        return new()
         {
-            Mode = format == FileFormat.Csv ? CsvMode.Rfc4180 : CsvMode.NoEscape,
-            Separator = options.Delimiter ?? (format == FileFormat.Csv ? DetectDelimiter(firstLine) : '\t'),
+            Mode = isCsv ? CsvMode.Rfc4180 : CsvMode.NoEscape,
+            Separator = delimiter,
+            TrimWhitespace = isCsv && laterFields.Length > 0 && laterFields.All(field => field.StartsWith(' ')),
             HasHeader = false,
-            SkipEmptyLines = true,
             TrackLineNumbers = true,
             MaxRecordSize = MaxRowBytes,
             OnMalformedRecord = record => _quotingError = record.Reason,
         };
+    }
 
     private async ValueTask<bool> MoveNextAsync(CsvReader records, long lastLine, CancellationToken cancellation)
     {
@@ -221,18 +242,21 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
         }
     }
 
-    private void CheckRecord(ReadOnlySpan<byte> record)
+    private void CheckRecord(ReadOnlySpan<byte> record, byte[] invalidText)
     {
-        if (!Utf8.IsValid(record) || (_isTranscoded && record.IndexOf("\uFFFD"u8) >= 0))
+        if (record.IndexOf(invalidText) >= 0)
             throw new FormatException(
-                "the text is not UTF-8; convert it (iconv -f WINDOWS-1252 -t UTF-8), "
+                "the text is not UTF-8; unpack or convert it (iconv -f WINDOWS-1252 -t UTF-8), "
                     + @"or write bytes as \xNN with --format escaped"
             );
         // A quote inside a field, as in 5" disk, is text. But only a record's first error is reported, so one of
         // several lines could hide an open quote that has swallowed other rows.
         if (_quotingError is null || (_quotingError == CsvMalformedReason.StrayQuote && CountLineBreaks(record) == 0))
             return;
-        throw new FormatException("a quoted field must end with a quote, and quotes inside it must be doubled");
+        throw new FormatException(
+            "a quoted field must end with a quote, and quotes inside it must be doubled; "
+                + "for tab-separated text whose quotes are ordinary characters, add --format tsv"
+        );
     }
 
     private KeyValueLine PrefixAndCheck(KeyValueLine pair)

@@ -1,4 +1,6 @@
+using Google.Protobuf;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Transfer;
 
@@ -17,7 +19,7 @@ internal sealed class Importer(Importer.Put put, Action<long, long> progress)
     public const int BatchesInFlight = 8;
 
     private readonly Queue<(Task Done, Batch Batch)> _inFlight = new();
-    private readonly HashSet<byte[]> _keysInFlight = new(KeyEquality.Instance);
+    private readonly HashSet<ByteString> _keysInFlight = new(SeededHashComparer.Instance);
     private Batch _batch = new();
     private long _bytes;
 
@@ -39,7 +41,7 @@ internal sealed class Importer(Importer.Put put, Action<long, long> progress)
         {
             await foreach (var row in rows.WithCancellation(cancellation))
             {
-                if (_keysInFlight.Contains(row.Pair.Key))
+                if (_keysInFlight.Contains(UnsafeByteOperations.UnsafeWrap(row.Pair.Key)))
                     await DrainAsync(0);
                 _batch.Add(row);
                 if (_batch.Rows >= BatchKeys || _batch.Bytes >= BatchBytes)
@@ -85,7 +87,7 @@ internal sealed class Importer(Importer.Put put, Action<long, long> progress)
 
     private sealed class Batch
     {
-        public Dictionary<byte[], KeyValueLine> Pairs { get; } = new(KeyEquality.Instance);
+        public Dictionary<ByteString, KeyValueLine> Pairs { get; } = new(SeededHashComparer.Instance);
 
         public int Rows { get; private set; }
 
@@ -95,24 +97,10 @@ internal sealed class Importer(Importer.Put put, Action<long, long> progress)
 
         public void Add(ImportRow row)
         {
-            Pairs[row.Pair.Key] = row.Pair;
+            Pairs[UnsafeByteOperations.UnsafeWrap(row.Pair.Key)] = row.Pair;
             Rows++;
             Bytes += row.Pair.Key.Length + row.Pair.Value.Length;
             LastLine = row.LastLine;
-        }
-    }
-
-    private sealed class KeyEquality : IEqualityComparer<byte[]>
-    {
-        public static readonly KeyEquality Instance = new();
-
-        public bool Equals(byte[]? x, byte[]? y) => x.AsSpan().SequenceEqual(y);
-
-        public int GetHashCode(byte[] key)
-        {
-            var hash = new HashCode();
-            hash.AddBytes(key);
-            return hash.ToHashCode();
         }
     }
 }

@@ -17,7 +17,6 @@ internal sealed partial class PairParser(FileFormat? format, bool isHex, Action<
 
     private bool _isEscaped = isHex || format == FileFormat.Escaped;
     private bool _isHex = isHex;
-    private bool _hasWarned;
 
     /// <summary>Whether an export has begun, and its end marker is still to come.</summary>
     public bool IsInExport { get; private set; }
@@ -26,7 +25,7 @@ internal sealed partial class PairParser(FileFormat? format, bool isHex, Action<
 
     /// <returns>Null for a header or an end marker. Concatenated exports have several.</returns>
     /// <exception cref="FormatException"/>
-    public KeyValueLine? Parse(ReadOnlySpan<byte> line, long number)
+    public KeyValueLine? Parse(ReadOnlySpan<byte> line)
     {
         var tab = line.IndexOf((byte)'\t');
         if (tab < 0 || _isEscaped)
@@ -40,7 +39,7 @@ internal sealed partial class PairParser(FileFormat? format, bool isHex, Action<
 
         var pair = new KeyValueLine(line[..tab].ToArray(), line[(tab + 1)..].ToArray());
         if (format is null && (line.Contains((byte)'\\') || pair.Value.Contains((byte)'\t')))
-            CheckAmbiguity(Encoding.UTF8.GetString(line), pair, number);
+            CheckAmbiguity(Encoding.UTF8.GetString(line), pair);
         return pair;
     }
 
@@ -68,36 +67,16 @@ internal sealed partial class PairParser(FileFormat? format, bool isHex, Action<
     }
 
     /// <summary>Guards against an export without a header: one of 1.0.0-rc.1, or one that was filtered.</summary>
-    private void CheckAmbiguity(string line, KeyValueLine pair, long number)
+    private void CheckAmbiguity(string line, KeyValueLine pair)
     {
-        if (!EscapedLine().IsMatch(line))
-        {
-            if (pair.Value.Contains((byte)'\t'))
-                throw new FormatException(
-                    "more than one tab; for a table add --key-field NAME, for tabs in values --format pairs"
-                );
-            return;
-        }
-
-        // JSON doubles its own backslashes. But \\u00FC is far more likely to be an export of JSON.
-        var isPlainJson =
-            !pair.Key.Contains((byte)'\\') && JsonLines.IsJson(pair.Value) && !DoubledUnicodeEscape().IsMatch(line);
-        if (!isPlainJson)
-            throw new FormatException(
-                @"the line has \\, \xNN or ttl=, but the file doesn't say that it is an export; "
-                    + "add --format escaped if 'tkv export' wrote it, or --format pairs to store it byte for byte"
-                    + (
-                        _hasWarned
-                            ? ". With --format escaped, don't resume but start again: earlier lines differ too"
-                            : ""
-                    )
-            );
-        if (!_hasWarned)
-            warn(
-                $@"line {number}: JSON with \\ is stored byte for byte; "
-                    + "if 'tkv export' wrote this file, import it again with --format escaped"
-            );
-        _hasWarned = true;
+        const string Advice = "if 'tkv export' wrote this file, import all of it with --format escaped";
+        var mayBeEscaped = EscapedLine().IsMatch(line);
+        if (mayBeEscaped && JsonLines.IsJson(pair.Value) && !LikelyExport().IsMatch(line))
+            warn($@"JSON with \\ is stored byte for byte; {Advice}");
+        else if (mayBeEscaped)
+            throw new FormatException($@"the line has \\, \xNN or ttl=; {Advice}, and otherwise add --format pairs");
+        else if (pair.Value.Contains((byte)'\t'))
+            throw new FormatException("more than one tab; add --key-field NAME for a table, or --format pairs");
     }
 
     [GeneratedRegex(
@@ -106,6 +85,7 @@ internal sealed partial class PairParser(FileFormat? format, bool isHex, Action<
     )]
     private static partial Regex EscapedLine();
 
-    [GeneratedRegex(@"\\\\u[0-9A-Fa-f]{4}")]
-    private static partial Regex DoubledUnicodeEscape();
+    /// <summary>JSON doubles its own backslashes, but that explains neither one in the key nor \\u00FC.</summary>
+    [GeneratedRegex(@"^[^\t]*\\|\\\\u[0-9A-Fa-f]{4}")]
+    private static partial Regex LikelyExport();
 }

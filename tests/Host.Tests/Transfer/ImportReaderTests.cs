@@ -22,11 +22,54 @@ public sealed class ImportReaderTests : IDisposable
     [InlineData("id;a, b, c\n1;2", """1={"id":"1","a, b, c":"2"}""")]
     [InlineData("sep=;\nid;a\n1; b \n", """1={"id":"1","a":" b "}""")]
     [InlineData("id,a\r1,5\" disk\r", """1={"id":"1","a":"5\" disk"}""")]
-    [InlineData("id\ta\tb\n1\t\"open\tC:\\new\n", """1={"id":"1","a":"\"open","b":"C:\\new"}""")]
+    [InlineData("id\ta, b\tc\n1\t5\" disk\tC:\\new\n", """1={"id":"1","a, b":"5\" disk","c":"C:\\new"}""")]
+    [InlineData("id\ta\r\n1\t\"5\"\" Road\nRear\"\r\n", """1={"id":"1","a":"5\" Road\nRear"}""")]
+    [InlineData("a, id, \"b\"\nx y, 1, \" p, q\"\n", """1={"a":"x y","id":"1","b":" p, q"}""")]
+    [InlineData(",\nid,a\n,\n1,x\n,,,,\n\"\",\"\"\n \n", """1={"id":"1","a":"x"}""")]
     [InlineData(",id,id,id_3\na,b,c,d\n", """b={"_1":"a","id":"b","id_3_3":"c","id_3":"d"}""")]
     [InlineData("\n{\"id\": 1.0, \"a\": \"\\u00fc\"}\r\n \n", """1.0={"id": 1.0, "a": "\u00fc"}""")]
     public async Task Row_becomes_a_json_value(string file, string pair) =>
         Assert.Equal([pair], await ReadAsync(file, _byId));
+
+    [Theory]
+    [InlineData("Customers\n\nid;a\n1;x\n", "line 1: skipping what is above the header in line 3")]
+    [InlineData("Customers,\r\n,\r\nid,a\r\n1,x\r\n", "line 1: skipping what is above the header in line 3")]
+    [InlineData("# Exported Jan 5, 2027, 9:00\nid\ta\n1\tx\n", "line 1: skipping what is above the header in line 2")]
+    [InlineData("#TYPE User\n\"id\",\"a\"\n\"1\",\"x\"\n", "line 1: skipping what is above the header in line 2")]
+    [InlineData("id,a\nid,a\n1,x\nid,a\n", "line 2: a row equals the header, and is skipped")]
+    [InlineData("\uFEFF\"id\",a\n1,x\n\uFEFF\"id\",a\n", "line 3: a row equals the header, and is skipped")]
+    public async Task Title_or_repeated_header_is_skipped_with_a_warning(string file, string warning)
+    {
+        Assert.Equal(["""1={"id":"1","a":"x"}"""], await ReadAsync(file, _byId));
+        Assert.Equal([warning], _warnings);
+    }
+
+    [Fact]
+    public async Task Key_that_equals_the_name_of_the_only_column_is_stored_with_a_warning()
+    {
+        Assert.Equal(["""id={"id":"id"}"""], await ReadAsync("id\nid\n", _byId));
+        Assert.Equal(["line 2: a row equals the header, and is stored"], _warnings);
+    }
+
+    [Fact]
+    public async Task Quotes_between_tabs_are_ordinary_characters_only_in_the_format_tsv()
+    {
+        const string File = "id\ta\n1\t\"open\n";
+        Assert.EndsWith("add --format tsv", await ErrorAsync(ReadAsync(File, _byId)));
+        Assert.Equal(["""1={"id":"1","a":"\"open"}"""], await ReadAsync(File, _byId with { Format = FileFormat.Tsv }));
+        Assert.Contains("stores quotes as they are", Assert.Single(_warnings));
+    }
+
+    [Theory]
+    [InlineData("utf-8")]
+    [InlineData("utf-16")]
+    public async Task Characters_and_line_breaks_survive_the_ends_of_buffers(string encoding)
+    {
+        // A line has an odd length, so the ends of buffers fall on each of its positions.
+        var file = "\uFEFF" + string.Concat(Enumerable.Repeat("k\t😀€\r\n", 70_000));
+        var rows = await ReadAsync(Encoding.GetEncoding(encoding).GetBytes(file + "k\t😀€"), new());
+        Assert.Equal(Enumerable.Repeat("k=😀€", 70_001), rows);
+    }
 
     [Theory]
     [InlineData("id,a\n1,\"x\ny\"\n\n2\n", "line 5: expected 2 fields, found 1")]
@@ -36,6 +79,12 @@ public sealed class ImportReaderTests : IDisposable
     [InlineData("id,a\n1,\"x\"y\n", "line 2: a quoted field")]
     [InlineData("id,a\n,x\n", "line 2: the key is empty")]
     [InlineData("ID,a\n", "there is no field \"id\"; the fields are \"ID\", \"a\"")]
+    [InlineData("name,type\nid,int\nage,int\n", "there is no field \"id\"")]
+    [InlineData(
+        "Customers\nID,a\n",
+        "there is no field \"id\"; the fields are \"Customers\". If that is not the header"
+    )]
+    [InlineData("Customers\nid,a\n1\n", "line 3: expected 2 fields")]
     [InlineData("i\0d\0\n\0", "line 1: the file is not text")]
     [InlineData("{\"id\":1}\n{\"a\":1}\n", "line 2: there is no field")]
     [InlineData("{\"id\":1}{}\n", "line 1: invalid JSON")]
@@ -146,7 +195,7 @@ public sealed class ImportReaderTests : IDisposable
 
     [Fact]
     public async Task Export_that_was_first_taken_for_json_must_start_again() =>
-        Assert.Contains("start again", await ErrorAsync(ReadAsync("a\t[\"\\\\n\"]\nb\t\\x00\n", new())));
+        Assert.Contains("import all of it", await ErrorAsync(ReadAsync("a\t[\"\\\\n\"]\nb\t\\x00\n", new())));
 
     [Fact]
     public async Task Resumed_import_reads_the_header_of_an_export() =>
@@ -167,10 +216,11 @@ public sealed class ImportReaderTests : IDisposable
     }
 
     [Theory]
-    [InlineData("")]
-    [InlineData("key\tvalue\n")]
-    public async Task Import_that_waits_for_a_line_can_be_interrupted(string typed)
+    [InlineData(0)]
+    [InlineData(10_000)]
+    public async Task Import_that_waits_for_a_line_can_be_interrupted(int lines)
     {
+        var typed = string.Concat(Enumerable.Repeat("key\tvalue\n", lines));
         using var cancellation = new CancellationTokenSource();
         var reading = ReadAsync(new Terminal(Encoding.UTF8.GetBytes(typed)), new(), cancellation.Token);
         await cancellation.CancelAsync();
