@@ -8,9 +8,15 @@ public class BackupException(string message, Exception? inner = null) : TikvExce
 /// <summary>The location has no such backup.</summary>
 public sealed class BackupNotFoundException(string message) : BackupException(message);
 
-/// <summary>A file of a backup is missing, altered, or of a newer format. The message names it.</summary>
-public sealed class BackupUnreadableException(string message, Exception? inner = null)
-    : BackupException(message, inner);
+/// <summary>A file of a backup is missing, altered, archived, or of a newer format. The message names it.</summary>
+public sealed class BackupUnreadableException(string message, Exception? inner = null) : BackupException(message, inner)
+{
+    /// <summary>The full name of the file if it is in an offline storage tier; otherwise null.</summary>
+    internal string? ArchivedFile { get; private init; }
+
+    internal static BackupUnreadableException Archived(string file) =>
+        new($"{file} is archived, and must be moved to an online storage tier to be read") { ArchivedFile = file };
+}
 
 /// <summary>A restore or bulk load was refused because its range has keys or locks. No key was written.</summary>
 public sealed class TargetNotEmptyException(string message) : BackupException(message);

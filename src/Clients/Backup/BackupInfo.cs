@@ -19,6 +19,9 @@ public enum BackupState
 
     /// <summary>The manifest cannot be read: see <see cref="BackupInfo.Problem"/>. Nothing else is known.</summary>
     Damaged,
+
+    /// <summary>The backup is complete, but its manifest is in an offline storage tier. Nothing else is known.</summary>
+    Archived,
 }
 
 /// <summary>Describes a backup.</summary>

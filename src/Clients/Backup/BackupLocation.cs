@@ -48,7 +48,7 @@ public sealed class BackupLocation : IDisposable
             : new BackupLocation(new LocalStorage(Path.GetFullPath(location)), Path.GetFullPath(location));
     }
 
-    /// <summary>Lists the backups, the oldest one first. Those that are damaged come before all others.</summary>
+    /// <summary>Lists the backups, the oldest one first. Damaged and archived ones come before all others.</summary>
     public Task<IReadOnlyList<BackupInfo>> ListAsync(CancellationToken cancellationToken = default) =>
         Task.Run<IReadOnlyList<BackupInfo>>(
             async () =>
@@ -56,9 +56,10 @@ public sealed class BackupLocation : IDisposable
                 var backups = new List<BackupInfo>();
                 foreach (var name in (await _storage.ListFoldersAsync(cancellationToken)).Where(BackupFiles.IsName))
                 {
+                    var files = FilesOf(name, key: null);
                     try
                     {
-                        if (await FilesOf(name, key: null).FindManifestAsync(cancellationToken) is { } manifest)
+                        if (await files.FindManifestAsync(cancellationToken) is { } manifest)
                             backups.Add(manifest.ToInfo(name));
                     }
                     catch (BackupException e)
@@ -67,7 +68,7 @@ public sealed class BackupLocation : IDisposable
                             new BackupInfo
                             {
                                 Name = name,
-                                State = BackupState.Damaged,
+                                State = files.IsArchived(e) ? BackupState.Archived : BackupState.Damaged,
                                 Problem = e.Message,
                             }
                         );
@@ -151,11 +152,8 @@ public sealed class BackupLocation : IDisposable
                     throw new BackupNotFoundException($"there is no log {log}");
                 await log.Rows.VerifyAsync(log.DataFilesOf(segments, segments[0].From), progress, cancellationToken);
                 var history = new RestoreWindowFinder(name, segments, problems, await ListAsync(cancellationToken));
-                if (
-                    history.Backups.FirstOrDefault(backup => log.Owns(backup) && backup.State == BackupState.Damaged) is
-                    { } damaged
-                )
-                    throw new BackupUnreadableException(damaged.Problem!);
+                if (history.Backups.FirstOrDefault(b => log.Owns(b) && b.Problem is not null) is { } unreadable)
+                    throw new BackupUnreadableException(unreadable.Problem!);
                 if (history.FindLosses().FirstOrDefault() is { } loss)
                     throw new BackupUnreadableException(loss);
                 if (history.FindBase(segments.Max(segment => segment.To)) is null)
@@ -274,9 +272,9 @@ public sealed class BackupLocation : IDisposable
             return FilesOf(name, key);
         var all = await ListAsync(cancellation);
         // Silently using an older backup would lose data.
-        if (all.FirstOrDefault(backup => backup.State == BackupState.Damaged) is { } damaged)
+        if (all.FirstOrDefault(backup => backup.Problem is not null) is { } unreadable)
             throw new BackupUnreadableException(
-                $"{damaged.Problem}. That may be the newest backup: to use another one, give its name"
+                $"{unreadable.Problem}. That may be the newest backup: to use another one, give its name"
             );
         var clusters = all.GroupBy(backup => backup.ClusterId)
             .Select(same => $"{same.Key} (newest: {same.Last().Name})")

@@ -79,7 +79,8 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient, Func<strin
         }
         catch (BackupException e)
         {
-            return e.Message;
+            // Without its manifest, an archived backup can't be checked.
+            return files.IsArchived(e) ? null : e.Message;
         }
     }
 
@@ -147,7 +148,7 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient, Func<strin
         var diverged = await opened
             .FindDivergedAsync(all, order.ClusterId, order.Timeline, cancellationToken)
             .ConfigureAwait(false);
-        var good = all.Where(b => b.State == BackupState.Complete).Select(b => b.Name).Except(diverged);
+        var good = all.Where(b => Describe(b).IsComplete).Select(b => b.Name).Except(diverged);
         var status = new BackupLocationStatus
         {
             Location = order.Location,
@@ -186,7 +187,7 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient, Func<strin
     private static StoredBackup Describe(BackupInfo backup) =>
         new(
             backup.Name,
-            backup.State == BackupState.Complete,
+            backup.State is BackupState.Complete or BackupState.Archived,
             backup.Keys,
             backup.Bytes,
             backup.StoredBytes,

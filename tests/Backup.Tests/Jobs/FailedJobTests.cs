@@ -169,7 +169,7 @@ public sealed class FailedJobTests(SharedPlayground cluster) : BackupTestBase
 
     private sealed class Volume(LocalStorage folder, Func<string, bool> isFull) : IBackupStorage
     {
-        public bool MayWriteLate => false;
+        public bool IsObjectStore => false;
 
         public string Describe(string path) => folder.Describe(path);
 

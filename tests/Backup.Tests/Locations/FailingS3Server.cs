@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Security.Cryptography;
 using System.Text;
 using Microsoft.AspNetCore.Http;
 
@@ -17,12 +18,25 @@ public enum S3Fault
     StalledBody,
 }
 
+/// <summary>The services that differ from a plain bucket of S3.</summary>
+public enum S3Service
+{
+    Plain,
+    ObjectLock,
+    Google,
+    Backblaze,
+}
+
 /// <summary>Serves the bucket "bucket" from memory. A page of a listing has one entry.</summary>
 internal sealed class FailingS3Server : MockServer
 {
     private int _requests;
 
     public ConcurrentDictionary<string, byte[]> Objects { get; } = [];
+
+    public HashSet<string> Archived { get; } = [];
+
+    public S3Service Service { get; set; }
 
     /// <summary>Chooses the fault for a request, by its method and URL.</summary>
     public Func<string, S3Fault> FaultOf { get; set; } = _ => S3Fault.None;
@@ -67,6 +81,16 @@ internal sealed class FailingS3Server : MockServer
     {
         switch (request.Method)
         {
+            case "PUT"
+                when Service == S3Service.ObjectLock
+                    && request.Headers.ContentMD5 != Convert.ToBase64String(MD5.HashData(upload)):
+                return Error(400, "InvalidRequest");
+            case "PUT" when Service == S3Service.Backblaze && request.Headers.IfNoneMatch == "*":
+                return Error(501, "NotImplemented");
+            case "DELETE" when Service == S3Service.Google && !Objects.ContainsKey(key):
+                return Error(404, "NoSuchKey");
+            case "GET" when Archived.Contains(key):
+                return Error(403, "InvalidObjectState");
             case "PUT" when request.Headers.IfNoneMatch == "*" && Objects.ContainsKey(key):
                 return Error(412, "PreconditionFailed");
             case "PUT":

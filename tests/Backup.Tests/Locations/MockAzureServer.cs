@@ -9,10 +9,22 @@ internal sealed class MockAzureServer : MockServer
     public const string Key = "SecretOfTheTest0";
 
     private readonly Lock _gate = new();
+    private readonly HashSet<string> _archived = [];
 
     public ConcurrentDictionary<string, byte[]> Blobs { get; } = [];
 
+    /// <summary>The directories that a hierarchical namespace keeps; null for a flat one.</summary>
+    public HashSet<string>? Directories { get; set; }
+
+    public bool IsImmutable { get; set; }
+
     public string Location => $"azure://backups/shop?account=ada&endpoint={Url}/ada";
+
+    public void ArchiveAll()
+    {
+        lock (_gate)
+            _archived.UnionWith(Blobs.Keys);
+    }
 
     protected override async Task ServeAsync(HttpContext context)
     {
@@ -40,11 +52,25 @@ internal sealed class MockAzureServer : MockServer
                 return (200, List($"{request.Query["prefix"]}"));
             case "PUT" when exists && request.Headers.IfNoneMatch == "*":
                 return Refuse(409, "BlobAlreadyExists");
+            case "PUT" or "DELETE" when exists && IsImmutable:
+                return Refuse(409, "BlobImmutableDueToPolicy");
             case "PUT":
                 Blobs[name] = upload;
+                _archived.Remove(name);
+                Directories?.UnionWith(name.Index().Where(c => c.Item == '/').Select(slash => name[..slash.Index]));
                 return (201, []);
+            case "HEAD" when Directories?.Contains(name) == true:
+                context.Response.Headers["x-ms-meta-hdi_isfolder"] = "true";
+                return (200, []);
+            case "DELETE" when Directories?.Contains(name) == true:
+                if (Blobs.Keys.Concat(Directories).Any(other => other.StartsWith($"{name}/", StringComparison.Ordinal)))
+                    return Refuse(409, "DirectoryIsNotEmpty");
+                Directories.Remove(name);
+                return (202, []);
             case var _ when !exists:
                 return Refuse(404, "BlobNotFound");
+            case "GET" when _archived.Contains(name):
+                return Refuse(409, "BlobArchived");
             case "DELETE":
                 Blobs.TryRemove(name, out _);
                 return (202, []);
@@ -62,7 +88,8 @@ internal sealed class MockAzureServer : MockServer
     private byte[] List(string prefix)
     {
         var entries = Blobs
-            .Keys.Where(name => name.StartsWith(prefix, StringComparison.Ordinal))
+            .Keys.Concat(Directories?.Select(name => $"{name}/") ?? [])
+            .Where(name => name != prefix && name.StartsWith(prefix, StringComparison.Ordinal))
             .Select(Entry)
             .Distinct()
             .Order();

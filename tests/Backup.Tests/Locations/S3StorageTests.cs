@@ -74,9 +74,57 @@ public sealed class S3StorageTests : IAsyncLifetime
         Assert.Equal(attempts, _server.Requests);
     }
 
-    [Fact]
-    public async Task Second_writer_does_not_replace_a_manifest()
+    [Theory]
+    [InlineData(S3Service.ObjectLock)]
+    [InlineData(S3Service.Google)]
+    [InlineData(S3Service.Backblaze)]
+    public async Task Complete_and_unfinished_backups_are_written_and_deleted(S3Service service)
     {
+        _server.Service = service;
+        using var location = new BackupLocation(Open());
+        var files = location.FilesOf("unfinished", key: null);
+
+        await files.WriteProgressAsync(
+            Samples.Summary with
+            {
+                EndTimestamp = 0,
+            },
+            await Samples.WriteRowsAsync(files),
+            default
+        );
+        await Samples.WriteBackupAsync(location, "b");
+
+        Assert.Equal("b", (await location.VerifyAsync()).Name);
+        Assert.True(await location.DeleteAsync("b"));
+        Assert.True(await location.DeleteAsync("unfinished"));
+        Assert.Empty(_server.Objects);
+    }
+
+    [Theory]
+    [InlineData("manifest.json", "Archived")]
+    [InlineData(".rows", "Complete")]
+    [InlineData("progress.json", "Damaged")]
+    public async Task Archived_file_is_named_and_can_be_deleted(string file, string state)
+    {
+        using var location = new BackupLocation(Open());
+        await Samples.WriteBackupAsync(location, "b");
+        if (file == "progress.json" && _server.Objects.TryRemove("shop/b/manifest.json", out var manifest))
+            _server.Objects["shop/b/progress.json"] = manifest;
+        _server.Archived.Add(_server.Objects.Keys.Single(key => key.EndsWith(file, StringComparison.Ordinal)));
+
+        Assert.Equal(state, $"{Assert.Single(await location.ListAsync()).State}");
+        var failure = await Assert.ThrowsAsync<BackupUnreadableException>(() => location.VerifyAsync());
+        Assert.Contains($"{file} is archived", failure.Message);
+        Assert.True(await location.DeleteAsync("b"));
+        Assert.Empty(_server.Objects);
+    }
+
+    [Theory]
+    [InlineData(S3Service.Plain)]
+    [InlineData(S3Service.Backblaze)]
+    public async Task Second_writer_does_not_replace_a_manifest(S3Service service)
+    {
+        _server.Service = service;
         using var location = new BackupLocation(Open());
         await Samples.WriteBackupAsync(location, "b");
         var failure = await Assert.ThrowsAsync<BackupException>(() => Samples.WriteBackupAsync(location, "b"));

@@ -22,6 +22,9 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     private const string ManifestFile = "manifest.json";
     private const string ProgressFile = "progress.json";
 
+    /// <summary>Has one name, so that immutable storage is left with only one.</summary>
+    private const string CheckFile = ".write-check";
+
     /// <summary>More than any data file has: <see cref="FileBytes"/>, a page, and the largest row.</summary>
     private const int MaxFileBytes = 32 << 20;
 
@@ -51,6 +54,19 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     public static bool IsProbeName(string name) => ProbeName().IsMatch(name);
 
     public override string ToString() => storage.Describe(Name);
+
+    /// <summary>Refuses an object store that doesn't let files be deleted, before a job leaves any there.</summary>
+    public async Task CheckMutableAsync(CancellationToken cancellation)
+    {
+        if (!storage.IsObjectStore)
+            return;
+        await storage.WriteAsync(CheckFile, Array.Empty<byte>(), overwrite: true, cancellation);
+        await storage.DeleteAsync(CheckFile, cancellation);
+    }
+
+    /// <summary>Returns whether a failure shows that the backup is complete, but archived.</summary>
+    public bool IsArchived(BackupException failure) =>
+        (failure as BackupUnreadableException)?.ArchivedFile == Describe(ManifestFile);
 
     /// <summary>Reads the manifest or, if there is none, the progress of the unfinished backup.</summary>
     /// <returns>Null if there is neither.</returns>
@@ -118,7 +134,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         {
             await storage.WriteAsync(path, bytes, overwrite: true, cancellation);
         }
-        catch (BackupException) when (!storage.MayWriteLate)
+        catch (BackupException) when (!storage.IsObjectStore)
         {
             if (!(await storage.ReadAsync(path, cancellation)).AsSpan().SequenceEqual(bytes))
                 added.ForEach(file => _unlisted[file] = true);
@@ -177,6 +193,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
             return;
         foreach (var file in (await storage.ListFilesAsync(Name, cancellation)).Keys.Intersect(_written))
             await storage.DeleteAsync(PathOf(file), cancellation);
+        await storage.DeleteFolderAsync(Name, cancellation);
     }
 
     /// <summary>Completes the backup, and deletes what interrupted attempts have left.</summary>
@@ -224,6 +241,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
             await ReadManifestAsync(cancellation);
         await storage.DeleteAsync(PathOf(ManifestFile), cancellation);
         await DeleteExceptAsync([], cancellation);
+        await storage.DeleteFolderAsync(Name, cancellation);
         return true;
     }
 

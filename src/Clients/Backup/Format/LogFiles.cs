@@ -90,15 +90,15 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     /// </summary>
     public async Task EnsureEndAsync(CancellationToken cancellation)
     {
-        if (await storage.ReadAsync(EndPath, cancellation) is null)
+        if (!await ExistsAsync(EndPath, cancellation))
             await WriteEndAsync(0, cancellation);
     }
 
     public Task WriteEndAsync(ulong timestamp, CancellationToken cancellation) =>
         storage.WriteAsync(EndPath, Encoding.ASCII.GetBytes($"{timestamp:x16}"), overwrite: true, cancellation);
 
-    public async Task<bool> HasSegmentAsync(string file, CancellationToken cancellation) =>
-        await storage.ReadAsync($"{name}/{file}", cancellation) is not null;
+    public Task<bool> HasSegmentAsync(string file, CancellationToken cancellation) =>
+        ExistsAsync($"{name}/{file}", cancellation);
 
     public Task WriteSegmentAsync(
         string file,
@@ -120,7 +120,16 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     {
         var segments = new ConcurrentBag<LogSegment>();
         var problems = new ConcurrentBag<string>();
-        var end = await storage.ReadAsync(EndPath, cancellation);
+        byte[]? end = null;
+        try
+        {
+            end = await storage.ReadAsync(EndPath, cancellation);
+        }
+        catch (BackupUnreadableException e)
+        {
+            problems.Add(e.Message);
+        }
+
         // One listing can miss a file being replaced.
         var files = (await ListAsync(name, cancellation))
             .Union(await ListAsync(name, cancellation))
@@ -160,7 +169,7 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
                     + "rest of its log"
             );
         // A new log may have got its end file since the first read.
-        if (end is null && own.Count > 0 && await storage.ReadAsync(EndPath, cancellation) is null)
+        if (end is null && own.Count > 0 && !await ExistsAsync(EndPath, cancellation))
             problems.Add(
                 $"{storage.Describe(EndPath)} is missing, so the last segments of the log may be missing, too"
             );
@@ -236,9 +245,11 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
         var rows = await ListAsync(Rows.Name, cancellation);
         await DeleteAsync(name, segments, cancellation);
         await DeleteAsync(Rows.Name, rows, cancellation);
-        var hasEnd = await storage.ReadAsync(EndPath, cancellation) is not null;
+        await storage.DeleteFolderAsync(Rows.Name, cancellation);
+        var hasEnd = await ExistsAsync(EndPath, cancellation);
         // This comes last, because deleting a directory's last file also removes the directory.
         await storage.DeleteAsync(EndPath, cancellation);
+        await storage.DeleteFolderAsync(name, cancellation);
         return hasEnd || segments.Count + rows.Count > 0;
     }
 
@@ -258,6 +269,18 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
             return end == 0 ? null : $"all segments of log {name} are missing";
         var reached = segments.Max(segment => segment.To);
         return reached < end ? DescribeLoss(name, reached) : null;
+    }
+
+    private async Task<bool> ExistsAsync(string path, CancellationToken cancellation)
+    {
+        try
+        {
+            return await storage.ReadAsync(path, cancellation) is not null;
+        }
+        catch (BackupUnreadableException e) when (e.ArchivedFile is not null)
+        {
+            return true;
+        }
     }
 
     private async Task<List<string>> ListAsync(string folder, CancellationToken cancellation) =>

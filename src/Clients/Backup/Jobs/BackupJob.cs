@@ -159,6 +159,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         var found = await files.FindManifestAsync(cancellation);
         if (found is { IsComplete: true })
             throw new BackupException($"backup {files} already exists: choose another name, or delete it");
+        await files.CheckMutableAsync(cancellation);
         var (summary, content) = await BackupPlan.CreateAsync(cluster, options, cancellation);
         if (found is null)
             await BackupPlan.CheckScopeAsync(cluster, options, summary.Timestamp, cancellation);

@@ -56,7 +56,7 @@ internal sealed partial class AzureStorage : IBackupStorage
     /// <summary>The pause after the first failed attempt. Each further one is twice as long.</summary>
     public TimeSpan FirstPause { get; init; } = TimeSpan.FromMilliseconds(200);
 
-    public bool MayWriteLate => true;
+    public bool IsObjectStore => true;
 
     public string Describe(string path) => $"azure://{_name}/{_prefix}{path}".TrimEnd('/');
 
@@ -98,6 +98,10 @@ internal sealed partial class AzureStorage : IBackupStorage
                 {
                     return null;
                 }
+                catch (RequestFailedException e) when (e.ErrorCode == BlobErrorCode.BlobArchived)
+                {
+                    throw BackupUnreadableException.Archived(Describe(path));
+                }
             },
             cancellation
         );
@@ -128,6 +132,27 @@ internal sealed partial class AzureStorage : IBackupStorage
             cancellation
         );
 
+    /// <summary>An account with a hierarchical namespace keeps empty directories, as blobs with a mark.</summary>
+    public Task DeleteFolderAsync(string folder, CancellationToken cancellation) =>
+        CallAsync(
+            "delete",
+            folder,
+            async () =>
+            {
+                try
+                {
+                    var found = await BlobOf(folder).GetPropertiesAsync(cancellationToken: cancellation);
+                    return found.Value.Metadata.ContainsKey("hdi_isfolder")
+                        && await BlobOf(folder).DeleteIfExistsAsync(cancellationToken: cancellation);
+                }
+                catch (RequestFailedException e) when (e.Status == 404 || e.ErrorCode == "DirectoryIsNotEmpty")
+                {
+                    return false;
+                }
+            },
+            cancellation
+        );
+
     /// <summary>All locations share their connections.</summary>
     public void Dispose() { }
 
@@ -142,6 +167,9 @@ internal sealed partial class AzureStorage : IBackupStorage
         failure switch
         {
             AggregateException retries => Explain(retries.InnerExceptions[^1]),
+            RequestFailedException { ErrorCode: "BlobImmutableDueToPolicy" or "BlobImmutableDueToLegalHold" } e =>
+                $"the container is immutable ({e.ErrorCode}), but backups must replace and delete files. "
+                    + "Protect them with blob versioning or soft delete instead",
             RequestFailedException { Status: > 0 } e => $"{e.Status} {e.ErrorCode}".TrimEnd(),
             CredentialUnavailableException =>
                 $"no credentials were found: use a managed identity, run az login, or set {KeyVariable}",
@@ -199,7 +227,7 @@ internal sealed partial class AzureStorage : IBackupStorage
         {
             return await call();
         }
-        catch (Exception e)
+        catch (Exception e) when (e is not BackupException)
         {
             cancellation.ThrowIfCancellationRequested();
             throw new BackupException($"cannot {verb} {Describe(path)}: {Explain(e)}");

@@ -6,8 +6,8 @@ namespace TiKvActors.Backup.Locations;
 /// </summary>
 internal interface IBackupStorage : IDisposable
 {
-    /// <summary>Whether a write that has failed may still take effect later.</summary>
-    bool MayWriteLate { get; }
+    /// <summary>In an object store, a failed write may still take effect later, and files may be immutable.</summary>
+    bool IsObjectStore { get; }
 
     /// <summary>Returns the full name of a file or directory, for messages.</summary>
     string Describe(string path);
@@ -16,6 +16,7 @@ internal interface IBackupStorage : IDisposable
     Task<bool> WriteAsync(string path, ReadOnlyMemory<byte> bytes, bool overwrite, CancellationToken cancellation);
 
     /// <returns>Null if there is no such file.</returns>
+    /// <exception cref="BackupUnreadableException">The file is archived.</exception>
     Task<byte[]?> ReadAsync(string path, CancellationToken cancellation);
 
     /// <summary>Returns the names of the directories at the top.</summary>
@@ -24,6 +25,9 @@ internal interface IBackupStorage : IDisposable
     /// <summary>Returns the sizes of the files directly in a directory, by their names.</summary>
     Task<IReadOnlyDictionary<string, long>> ListFilesAsync(string folder, CancellationToken cancellation);
 
-    /// <summary>Deletes a file, if it exists. A directory is removed with its last file.</summary>
+    /// <summary>Deletes a file, if it exists.</summary>
     Task DeleteAsync(string path, CancellationToken cancellation);
+
+    /// <summary>Removes a directory if it is empty. Most storages have removed it with its last file.</summary>
+    Task DeleteFolderAsync(string folder, CancellationToken cancellation) => Task.CompletedTask;
 }

@@ -6,7 +6,7 @@ namespace TiKvActors.Backup.Locations;
 /// <summary>A location in the file system. New directories are readable only by their owner.</summary>
 internal sealed partial class LocalStorage(string root) : IBackupStorage
 {
-    public bool MayWriteLate => false;
+    public bool IsObjectStore => false;
 
     public string Describe(string path) => Path.Combine(root, path.Replace('/', Path.DirectorySeparatorChar));
 

@@ -1,6 +1,8 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
+using System.Security.Cryptography;
 using Amazon;
 using Amazon.Runtime;
 using Amazon.S3;
@@ -48,10 +50,11 @@ internal sealed class S3Storage : IBackupStorage
     /// <summary>The pause after the first failed attempt. Each further one is twice as long.</summary>
     public TimeSpan FirstPause { get; init; } = TimeSpan.FromMilliseconds(200);
 
-    public bool MayWriteLate => true;
+    public bool IsObjectStore => true;
 
     public string Describe(string path) => $"s3://{_bucket}/{_prefix}{path}".TrimEnd('/');
 
+    [SuppressMessage("Security", "CA5351", Justification = "MD5 is the checksum that all servers know.")]
     public Task<bool> WriteAsync(
         string path,
         ReadOnlyMemory<byte> bytes,
@@ -70,6 +73,8 @@ internal sealed class S3Storage : IBackupStorage
                     Key = _prefix + path,
                     InputStream = new MemoryStream(array.Array!, array.Offset, array.Count, writable: false),
                     UseChunkEncoding = false,
+                    // A bucket with Object Lock requires a checksum.
+                    MD5Digest = Convert.ToBase64String(MD5.HashData(bytes.Span)),
                     IfNoneMatch = overwrite ? null : "*",
                 };
                 try
@@ -80,6 +85,12 @@ internal sealed class S3Storage : IBackupStorage
                 catch (AmazonS3Exception e) when (e.StatusCode == HttpStatusCode.PreconditionFailed)
                 {
                     return false;
+                }
+                catch (AmazonS3Exception e) when (!overwrite && e.ErrorCode == "NotImplemented")
+                {
+                    // Backblaze has no conditional writes.
+                    return await ReadAsync(path, attempt) is null
+                        && await WriteAsync(path, bytes, overwrite: true, attempt);
                 }
             },
             cancellation
@@ -102,6 +113,10 @@ internal sealed class S3Storage : IBackupStorage
                 {
                     return null;
                 }
+                catch (AmazonS3Exception e) when (e.ErrorCode == "InvalidObjectState")
+                {
+                    throw BackupUnreadableException.Archived(Describe(path));
+                }
             },
             cancellation
         );
@@ -123,14 +138,29 @@ internal sealed class S3Storage : IBackupStorage
             .ToDictionary(file => file.Key[(_prefix.Length + folder.Length + 1)..], file => file.Size ?? 0);
 
     public Task DeleteAsync(string path, CancellationToken cancellation) =>
-        CallAsync("delete", path, attempt => _s3.DeleteObjectAsync(_bucket, _prefix + path, attempt), cancellation);
+        CallAsync(
+            "delete",
+            path,
+            async attempt =>
+            {
+                try
+                {
+                    return await _s3.DeleteObjectAsync(_bucket, _prefix + path, attempt);
+                }
+                catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey")
+                {
+                    // Unlike S3, Google's storage reports a missing file.
+                    return null;
+                }
+            },
+            cancellation
+        );
 
     public void Dispose() => _s3.Dispose();
 
     private static AmazonS3Config Configure(string? endpoint, string? region)
     {
-        // The signature covers the SHA-256 of each upload, and the manifest has that of each file. Many servers know no
-        // other checksum.
+        // Many servers don't know the SDK's own checksums. The manifest has the SHA-256 of each file.
         var config = new AmazonS3Config
         {
             HttpClientFactory = new S3HttpClientFactory(),

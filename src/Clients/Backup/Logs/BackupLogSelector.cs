@@ -54,7 +54,7 @@ internal static class BackupLogSelector
             logs.RemoveAll(log => DivergedHistories.FindEnds(log.Points.Append(log.Backups[0].Point)).Count > 1);
         }
 
-        var backups = logs.SelectMany(log => log.Backups).Where(backup => backup.State != BackupState.Damaged);
+        var backups = logs.SelectMany(log => log.Backups).Where(backup => backup.Problem is null);
         var clusters = logs.Select(log => SummaryOf(log).ClusterId).Union(backups.Select(backup => backup.ClusterId));
         if (
             clusters.Count() <= 1

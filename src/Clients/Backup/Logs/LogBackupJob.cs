@@ -57,6 +57,7 @@ internal sealed class LogBackupJob(
     public async Task RunAsync(CancellationToken cancellation)
     {
         await cluster.Connection.OpenAsync(cancellation);
+        await _log.Rows.CheckMutableAsync(cancellation);
         await CheckLocationAsync(cancellation);
         var keys = await FindKeysAsync(cancellation);
         for (var gapReason = await ChooseLogAsync(cancellation); ; )

@@ -85,7 +85,7 @@ internal sealed class LogBackupRetention(
 
         // Only its name tells the time of a backup that cannot be read.
         bool IsExpired(BackupInfo backup) =>
-            backup.State == BackupState.Damaged
+            backup.Problem is not null
                 ? string.CompareOrdinal(backup.Name, first.Name) < 0
                 : backup.Timestamp < first.Timestamp;
     }

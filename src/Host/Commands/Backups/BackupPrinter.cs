@@ -31,7 +31,7 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
         output.Table(
             columns,
             backups.Select(b =>
-                b.State == BackupState.Damaged
+                b.Problem is not null
                     ? new[] { b.Name, StateOf(b), "", "", "", "", "", "" }
                     :
                     [
