@@ -45,9 +45,13 @@ config: ""
 # Further environment variables, such as the credentials for backups to S3 or Azure. Each is as in a pod: {name: AWS_REGION, value: eu-west-1}.
 env: []
 
+# An existing service account, which can give the pods an identity in AWS or Azure. Empty: the namespace's default one.
+serviceAccountName: ""
+
 # Whether each pod needs a machine of its own.
 onePodPerMachine: true
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}
+podLabels: {}
 clusterDomain: cluster.local

@@ -30,6 +30,8 @@ public sealed class DeploymentFileTests
             "nodeSelector.disk=ssd",
             "tolerations[0].operator=Exists",
             "podAnnotations.team=data",
+            @"podLabels.azure\.workload\.identity/use=true",
+            "serviceAccountName=backups",
             "clusterDomain=example.org",
         ];
         await Programs.RunAsync([
@@ -45,6 +47,9 @@ public sealed class DeploymentFileTests
             ("example.com/tkv:v9", "eu"),
             (container.Text("image"), container.Named("env", "AWS_REGION").Text("value"))
         );
+        var pod = objects["StatefulSet"].At("spec/template");
+        Assert.Equal("backups", pod.Text("spec/serviceAccountName"));
+        Assert.Equal("true", pod.At("metadata/labels")["azure.workload.identity/use"]!.GetValue<string>());
         Assert.EndsWith(",tkv-4.tkv.shop.svc.example.org:2551", container.Text("args/1"));
         Assert.Contains(
             "tikv.allow-plaintext = on",
@@ -64,6 +69,7 @@ public sealed class DeploymentFileTests
             ("tls.secretName=s,replica=5", "replica"),
             ("tls.secretName=s,resources.limit.memory=2Gi", "limit"),
             ("tls.secretName=s,env={AWS_REGION}", "env"),
+            (@"tls.secretName=s,podLabels.app\.kubernetes\.io/name=other", "podLabels can't change"),
         ];
         foreach (var (values, error) in cases)
         {

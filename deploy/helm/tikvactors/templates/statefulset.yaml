@@ -23,6 +23,12 @@ spec:
     metadata:
       labels:
         {{- include "tikvactors.labels" . | nindent 8 }}
+        {{- range $name, $value := .Values.podLabels }}
+        {{- if hasKey (include "tikvactors.labels" $ | fromYaml) $name }}
+        {{- fail (printf "podLabels can't change %s, by which the chart selects its pods" $name) }}
+        {{- end }}
+        {{ $name | quote }}: {{ $value | quote }}
+        {{- end }}
       annotations:
         # A pod keeps the settings with which it was created. In a ConfigMap, a wrong setting would reach all pods at once.
         chart.conf: {{ include "tikvactors.settings" . | quote }}
@@ -35,6 +41,10 @@ spec:
       terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 40 }}
       # A service named tkv would set TKV_PORT.
       enableServiceLinks: false
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
+      # A cloud's workload identity mounts a token of its own.
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true

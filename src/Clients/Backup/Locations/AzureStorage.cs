@@ -163,7 +163,7 @@ internal sealed partial class AzureStorage : IBackupStorage
         );
 
     /// <summary>Omits the details of a response, which may quote the signed request.</summary>
-    private static string Explain(Exception failure) =>
+    internal static string Explain(Exception failure) =>
         failure switch
         {
             AggregateException retries => Explain(retries.InnerExceptions[^1]),
@@ -172,9 +172,10 @@ internal sealed partial class AzureStorage : IBackupStorage
                     + "Protect them with blob versioning or soft delete instead",
             RequestFailedException { Status: > 0 } e => $"{e.Status} {e.ErrorCode}".TrimEnd(),
             CredentialUnavailableException =>
-                $"no credentials were found: use a managed identity, run az login, or set {KeyVariable}",
+                $"no credentials were found: use a managed identity, run az login, or set {KeyVariable}. "
+                    + failure.Message.ReplaceLineEndings(" "),
             OperationCanceledException => "no response in time",
-            _ => failure.Message.Split('\n')[0].Trim(),
+            _ => FailureText.WithCause(failure),
         };
 
     [GeneratedRegex(@"^[a-z0-9]{3,24}\z")]

@@ -7,7 +7,7 @@ namespace TiKvActors.Backup.Locations;
 /// </summary>
 internal sealed class BufferingHandler(HttpMessageHandler inner) : DelegatingHandler(inner)
 {
-    /// <summary>Returns a client that leaves timeouts and redirects to the SDK.</summary>
+    /// <summary>Returns a client that leaves redirects to the SDK.</summary>
     public static HttpClient CreateClient()
     {
         var sockets = new SocketsHttpHandler
@@ -17,7 +17,7 @@ internal sealed class BufferingHandler(HttpMessageHandler inner) : DelegatingHan
             // The addresses of the services change.
             PooledConnectionLifetime = TimeSpan.FromMinutes(5),
         };
-        return new HttpClient(new BufferingHandler(sockets)) { Timeout = Timeout.InfiniteTimeSpan };
+        return new HttpClient(new BufferingHandler(sockets));
     }
 
     protected override async Task<HttpResponseMessage> SendAsync(

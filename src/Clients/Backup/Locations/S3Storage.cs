@@ -227,7 +227,7 @@ internal sealed class S3Storage : IBackupStorage
             {
                 return await call(attempt.Token);
             }
-            catch (Exception e) when (e is AmazonServiceException or AmazonClientException || MayPass(e))
+            catch (Exception e) when (e is not BackupException)
             {
                 cancellation.ThrowIfCancellationRequested();
                 // The cause is omitted, because a server's response may quote the signed request.
@@ -260,15 +260,15 @@ internal sealed class S3Storage : IBackupStorage
                     or OperationCanceledException,
         };
 
-    private string Explain(Exception failure) =>
-        failure switch
+    private string Explain(Exception failure)
+    {
+        var text = failure switch
         {
             OperationCanceledException => $"no response within {AttemptTimeout.TotalSeconds:0.#} s",
-            // The SDK appends a body that it cannot parse.
-            AmazonServiceException { StatusCode: > 0 } e =>
-                $"{(int)e.StatusCode} {e.ErrorCode}: {e.Message.Split(" Response Body:")[0]}",
-            _ when failure.Message.Contains("credentials", StringComparison.OrdinalIgnoreCase) =>
-                "no credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE",
-            _ => failure.Message,
+            AmazonServiceException { StatusCode: > 0 } e => $"{(int)e.StatusCode} {e.ErrorCode}: {e.Message}",
+            _ => FailureText.WithCause(failure),
         };
+        // The SDK appends a body that it cannot parse.
+        return text.Split(" Response Body:")[0];
+    }
 }
