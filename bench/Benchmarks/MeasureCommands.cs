@@ -7,6 +7,7 @@ using TiKvActors.Benchmarks.Journals;
 using TiKvActors.Benchmarks.PdSimulation;
 using TiKvActors.Benchmarks.Postgres;
 using TiKvActors.Benchmarks.Remoting;
+using TiKvActors.Benchmarks.Restarts;
 using TiKvActors.Benchmarks.Scans;
 using TiKvActors.Benchmarks.Sql;
 using TiKvActors.Host.Commands.Common;
@@ -26,6 +27,7 @@ internal static class MeasureCommands
             DrainCommand.Create(),
             WatchBenchCommand.Create(),
             FailoverCommand.Create(),
+            RestartsCommand.Create(),
             ManyRegionsCommand.Create(),
             NineNodesCommand.Create(),
             ScaleCommand.Create(),
@@ -45,6 +47,7 @@ internal static class MeasureCommands
             new HelpOption(),
             measure,
             ReadProbe.CreateCommand(),
+            Instance.CreateCommand(),
             RemotingCommand.CreateReceiver(),
         };
         CommandHelp.AddTo(root);
