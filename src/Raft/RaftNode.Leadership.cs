@@ -103,7 +103,7 @@ internal sealed partial class RaftNode
     {
         if (IsLeader)
             return false;
-        var reason = ReasonNotToCampaign(now) ?? (IsPromised ? HasPromised : null);
+        var reason = ReasonNotToCampaign() ?? ReasonToWait(now);
         if (reason is null)
             StartCampaign(preVote: _config.PreVote, forTransfer: false);
         else if (reportsRefusal)
@@ -200,7 +200,7 @@ internal sealed partial class RaftNode
     }
 
     /// <summary>Returns why this peer may not campaign, even if the leader asks it to; null if it may.</summary>
-    private string? ReasonNotToCampaign(TimeSpan now)
+    private string? ReasonNotToCampaign()
     {
         if (!_group.IsVoter(Id))
             return "it is not a voter";
@@ -209,9 +209,20 @@ internal sealed partial class RaftNode
         // With a committed change unapplied this peer would count its votes in an outdated configuration.
         if (_log.HasConfChange(AppliedIndex, CommittedIndex))
             return "it has not applied a committed configuration change yet";
+        return null;
+    }
+
+    /// <summary>
+    /// Returns why a leader's lease may depend on this peer; null if none can. That doesn't hinder a leader transfer,
+    /// because the old leader has given up its lease, and earlier leases had ended when it was elected.
+    /// </summary>
+    private string? ReasonToWait(TimeSpan now)
+    {
         // Even the only voter has to wait. If the other voters were removed a moment ago, the previous leader may not
         // know it yet, and still have a lease.
-        return now >= _silentUntil ? null : JustStarted;
+        if (now < _silentUntil)
+            return JustStarted;
+        return IsPromised ? HasPromised : null;
     }
 
     private void StartCampaign(bool preVote, bool forTransfer)
@@ -256,20 +267,16 @@ internal sealed partial class RaftNode
 
     /// <summary>
     /// Returns why the vote request must be ignored, so that it does not raise this peer's term either: this peer has
-    /// no configuration, was started a moment ago, or has a leader (thesis 4.2.3). Only the vote request of a leader
-    /// transfer is considered while there is a leader. Returns null if the request is to be considered.
+    /// no configuration, was started a moment ago, or has a leader (thesis 4.2.3). The last two don't apply to a
+    /// leader transfer. Returns null if the request is to be considered.
     /// </summary>
     private string? ReasonToIgnore(Message request, TimeSpan now)
     {
         if (_group.IsEmpty)
             return "it has no data yet";
-        if (now < _silentUntil)
-            return JustStarted;
         if (IsForTransfer(request))
             return null;
-        if (IsLeader)
-            return "it leads the group";
-        return IsPromised ? HasPromised : null;
+        return IsLeader ? "it leads the group" : ReasonToWait(now);
     }
 
     private void HandleVoteRequest(Message request, TimeSpan now)
@@ -360,11 +367,9 @@ internal sealed partial class RaftNode
         CountVotes();
     }
 
-    private void HandleTimeoutNow(TimeSpan now)
+    private void HandleTimeoutNow()
     {
-        // The old leader has given up its lease, so the promise to it does not count; the waiting period after a
-        // restart does.
-        if (ReasonNotToCampaign(now) is { } reason)
+        if (ReasonNotToCampaign() is { } reason)
             Report(RaftDebugEventKind.CampaignRefused, reason);
         else
             StartCampaign(preVote: false, forTransfer: true);
@@ -428,6 +433,9 @@ internal sealed partial class RaftNode
 
     private bool HasCommittedInTerm => CommittedIndex >= _termStartIndex;
 
+    /// <summary>Whether this peer knows that the leader of its term has committed an entry.</summary>
+    public bool KnowsCommitInTerm => _log.Matches(CommittedIndex, Term);
+
     /// <summary>True if this peer leads and has applied everything that earlier leaders have committed.</summary>
     public bool HasAppliedInTerm => IsLeader && AppliedIndex >= _termStartIndex;
 
@@ -438,10 +446,16 @@ internal sealed partial class RaftNode
     public bool IsTransferring => IsLeader && _transferee != 0;
 
     /// <summary>
+    /// Set if this peer is about to stop. It then doesn't campaign after a transfer that has timed out, because it would
+    /// compete with a successor whose disk is only slow.
+    /// </summary>
+    public bool IsRetiring { get; set; }
+
+    /// <summary>
     /// Transfers the leadership to <paramref name="to"/> as soon as that peer's log is complete (thesis 3.10). The
-    /// transfer is abandoned after one election timeout. Until it has succeeded or is abandoned, proposals are refused.
+    /// peer has one election timeout to catch up, and one to campaign. Meanwhile proposals are refused.
     /// Once the target was told to campaign, this leader has no lease for the rest of its term. So if that transfer is
-    /// abandoned, the leader campaigns for a new term.
+    /// abandoned, the leader campaigns for a new term, unless it <see cref="IsRetiring"/>.
     /// </summary>
     public Refusal TransferLeader(ulong to)
     {
@@ -459,7 +473,7 @@ internal sealed partial class RaftNode
         return Refusal.None;
     }
 
-    private void TickLeader(TimeSpan now)
+    private void TickLeader()
     {
         if (_liveness.IsDeposed)
         {
@@ -482,7 +496,7 @@ internal sealed partial class RaftNode
                 BecomeFollower(Term, 0, "it has not heard from a majority for an election timeout");
                 return;
             }
-            if (_leaseRevoked && ReasonNotToCampaign(now) is null)
+            if (_leaseRevoked && !IsRetiring && ReasonNotToCampaign() is null)
             {
                 BecomeFollower(Term, 0, "it needs a new term to get its lease back after a failed transfer");
                 StartCampaign(preVote: false, forTransfer: true);
@@ -613,6 +627,9 @@ internal sealed partial class RaftNode
     {
         if (peer.Id != _transferee || peer.Match != LastIndex)
             return;
+        // On slow disks, catching up takes most of a timeout, and so does storing a vote.
+        if (!_leaseRevoked)
+            _electionElapsed = 0;
         RevokeLease();
         Send(new Message { MsgType = MessageType.MsgTimeoutNow, To = peer.Id });
     }

@@ -43,7 +43,7 @@ internal sealed partial class RaftNode
 
     /// <summary>
     /// Until this time the peer neither grants a vote nor campaigns, because it may have forgotten what it promised
-    /// before it was restarted.
+    /// before it was restarted. Leader transfers are exempt.
     /// </summary>
     private readonly TimeSpan _silentUntil;
 
@@ -198,7 +198,7 @@ internal sealed partial class RaftNode
     public void Tick(TimeSpan now)
     {
         if (IsLeader)
-            TickLeader(now);
+            TickLeader();
         else
             TickElection(now);
     }
@@ -242,7 +242,7 @@ internal sealed partial class RaftNode
                 _log.CommitTo(message.Commit);
                 break;
             case MessageType.MsgTimeoutNow when !IsLeader:
-                HandleTimeoutNow(now);
+                HandleTimeoutNow();
                 break;
             case MessageType.MsgAppendResponse or MessageType.MsgHeartbeatResponse when IsLeader:
                 HandleFromFollower(message);

@@ -41,7 +41,7 @@ internal sealed class LeadershipTransfer(
     private ulong _handOverTerm;
 
     /// <summary>Whether the store is about to shut down, so that this peer transfers its leadership.</summary>
-    public bool IsHandingOver { get; private set; }
+    public bool IsHandingOver => raft.IsRetiring;
 
     /// <summary>
     /// True if the store may stop this peer without an interruption for clients: the peer knows the new leader, and
@@ -51,7 +51,7 @@ internal sealed class LeadershipTransfer(
         !IsHandingOver
         || replica.State == PeerState.Tombstone
         || !HasSuccessor
-        || (!raft.IsLeader && replica.Leader is not null && requests.Proposals.IsEmpty);
+        || (!raft.IsLeader && replica.Leader is not null && requests.Proposals.IsEmpty && IsSuccessorReady);
 
     public bool NeedsTicks => !HasHandedOver || MustLeaveDegradedNode || _drainTicks > 0;
 
@@ -61,6 +61,9 @@ internal sealed class LeadershipTransfer(
     /// </summary>
     private bool MustLeaveDegradedNode =>
         liveness.DegradedBy is { } cause && HealthierSuccessors().Any() && CanElect(cause);
+
+    /// <summary>A new leader needs a timestamp once it has committed an entry, and PD may stop with this store.</summary>
+    private bool IsSuccessorReady => raft.Term == _handOverTerm || raft.KnowsCommitInTerm;
 
     private bool HasSuccessor => replica.Region.Peers.Any(p => p.Id != replica.Self.Id && p.Role != PeerRole.Learner);
 
@@ -85,7 +88,7 @@ internal sealed class LeadershipTransfer(
     /// </summary>
     public void HandOver()
     {
-        IsHandingOver = true;
+        raft.IsRetiring = true;
         _handOverTerm = raft.Term;
         ContinueHandOver();
     }

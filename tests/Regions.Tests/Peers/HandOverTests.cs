@@ -1,3 +1,5 @@
+using TiKvActors.Protocol.Eraftpb;
+
 namespace TiKvActors.Regions.Tests.Peers;
 
 /// <summary>Tests how a peer hands over its leadership when its store is about to shut down.</summary>
@@ -70,6 +72,20 @@ public sealed class HandOverTests
         cluster.ReleaseJournal(behind.StoreId);
         cluster.Tick(30);
         Assert.Equal(behind, cluster.LeaderOf(1));
+        Assert.True(leader.Peer.Transfer.HasHandedOver);
+    }
+
+    [Fact]
+    public void Hand_over_ends_only_after_the_successor_has_committed_an_entry()
+    {
+        var cluster = new PeerCluster(3);
+        var leader = cluster.Elect();
+        cluster.IsLost = m => m.Message.MsgType == MessageType.MsgAppendResponse;
+        HandOver(cluster, leader);
+        Assert.Equal(cluster.LeaderOf(1).Peer.Self, leader.Peer.Replica.Leader);
+        Assert.False(leader.Peer.Transfer.HasHandedOver);
+        cluster.IsLost = _ => false;
+        cluster.Tick(10);
         Assert.True(leader.Peer.Transfer.HasHandedOver);
     }
 
