@@ -37,6 +37,9 @@ internal sealed class ClusterView(
     OperatorInfluence? expected = null
 )
 {
+    /// <summary>A new PD counts all stores as up at first, even those that have stopped with its predecessor.</summary>
+    private const string NotHeardFrom = "this PD has not heard from it yet";
+
     /// <summary>A store with less than this fraction of its capacity available gets no peers at all.</summary>
     private const double FullRatio = 0.05;
 
@@ -191,6 +194,8 @@ internal sealed class ClusterView(
     {
         if (!IsUp(storeId))
             return "it is not up";
+        if (stores.LastSeenAt(storeId) is null)
+            return NotHeardFrom;
         if (config.AwaitsStores)
             return "no data spreads before there are enough stores to replicate it";
         if (stores.StatsOf(storeId) is { Damage.Length: > 0 })
@@ -257,23 +262,24 @@ internal sealed class ClusterView(
         stores.StatsOf(storeId) is { Capacity: > 0 } stats ? (double)stats.Available / stats.Capacity : 1;
 
     /// <summary>Returns why the store can't lead the region; empty if it can.</summary>
-    public string CheckCanLead(ulong storeId, TrackedRegion info)
+    /// <param name="isRequested">True if an administrator has chosen the store. It may then have just returned.</param>
+    public string CheckCanLead(ulong storeId, TrackedRegion info, bool isRequested = false)
     {
-        var reason = CheckLeaderEligible(storeId, info);
-        var applied = RulesOf(info.Region);
-        if (reason.Length > 0 || !applied.PreferLeaders)
+        if (CheckLeaderEligible(storeId, info) is { Length: > 0 } reason)
             return reason;
-        var leaderRank = info.Leader is { } leader ? LeaderRank(leader.StoreId, applied) : 0;
-        if (IsTooEarly(storeId))
+        if (!isRequested && stores.LastSeenAt(storeId) is null)
+            return NotHeardFrom;
+        if (!isRequested && stores.HasJustReturned(storeId, now))
             return "it has only just returned";
+        var applied = RulesOf(info.Region);
+        if (!applied.PreferLeaders)
+            return "";
         var better = info.Voters.FirstOrDefault(id =>
             LeaderRank(id, applied) < LeaderRank(storeId, applied)
             && CheckLeaderEligible(id, info).Length == 0
-            && !IsTooEarly(id)
+            && (id == info.Leader?.StoreId || !stores.HasJustReturned(id, now))
         );
         return better == 0 ? "" : $"the placement rules prefer store {better}";
-
-        bool IsTooEarly(ulong id) => LeaderRank(id, applied) < leaderRank && stores.HasJustReturned(id, now);
     }
 
     /// <inheritdoc cref="RegionRules.LeaderRank"/>

@@ -150,7 +150,7 @@ internal sealed class OperatorService(
     }
 
     private static string? CheckCanTransfer(TrackedRegion info, ulong storeId, ClusterView view) =>
-        view.CheckCanLead(storeId, info) is { Length: > 0 } reason
+        view.CheckCanLead(storeId, info, isRequested: true) is { Length: > 0 } reason
             ? $"store {storeId} cannot lead region {info.Id}: {reason}"
             : null;
 

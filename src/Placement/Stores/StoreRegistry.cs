@@ -192,7 +192,7 @@ internal sealed class StoreRegistry(
             .ToList();
         if (!cluster.IsBootstrapped && up.Count >= cluster.InitialStores)
             call.Events.Add(new ClusterBootstrapped { FirstRegion = NewFirstRegion(up, call.Events) });
-        stores.NoteAlive(store.Id, call.Now);
+        stores.NoteAlive(store.Id, call.Now, isNew: known is null);
     }
 
     private Region NewFirstRegion(List<Store> up, List<IMessage> events)

@@ -41,7 +41,10 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     /// <summary>The threshold on TiKV's scale of slow scores, from 1 to 100.</summary>
     private const ulong DegradedScore = 80;
 
-    /// <summary>How long a store that has returned may take to catch up, or to find out that it must restart.</summary>
+    /// <summary>
+    /// How long a store that has returned may take to catch up, to compile its code, or to find out that it must
+    /// restart. PD gives it no leaders meanwhile.
+    /// </summary>
     private static readonly TimeSpan _settlingTime = TimeSpan.FromSeconds(10);
 
     private readonly SortedList<ulong, Store> _stores = [];
@@ -118,9 +121,15 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     }
 
     /// <summary>Records a liveness signal from a store without new statistics, such as its registration.</summary>
-    public void NoteAlive(ulong id, TimeSpan now) => _lastSeenAt[id] = _returnedAt[id] = now;
+    /// <param name="isNew">True if the store has never been registered before.</param>
+    public void NoteAlive(ulong id, TimeSpan now, bool isNew = false)
+    {
+        _lastSeenAt[id] = now;
+        if (!isNew)
+            _returnedAt[id] = now;
+    }
 
-    /// <summary>Returns whether the store has just started or reconnected.</summary>
+    /// <summary>Returns whether the store has just restarted or reconnected.</summary>
     public bool HasJustReturned(ulong id, TimeSpan now) =>
         _returnedAt.TryGetValue(id, out var at) && now - at < _settlingTime;
 

@@ -1,4 +1,5 @@
 using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Placement.Tests.Scheduling;
 
@@ -32,6 +33,37 @@ public sealed class BalanceTests
 
         static void AssertBalanced(string counts, double mean) =>
             Assert.All(counts.Split(' '), c => Assert.InRange(int.Parse(c.Split(':')[1]), 0.95 * mean, 1.05 * mean));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Restarted_store_gets_leaders_only_after_it_has_settled(bool hadPd)
+    {
+        var cluster = new SimulatedCluster(
+            """
+            store 1
+            store 2
+            store 3
+            region 1 2 3 times=6
+            """,
+            new SchedulingConfig(),
+            "balance-leader"
+        );
+        var balanced = cluster.Run(TimeSpan.FromMinutes(1)).Leaders;
+        cluster.BeginStop(3);
+        var without = cluster.Run(TimeSpan.FromSeconds(5)).Leaders;
+        cluster.Kill(3);
+        if (hadPd)
+            cluster.RestartPd();
+        cluster.Run(TimeSpan.FromSeconds(12));
+
+        Assert.DoesNotContain(cluster.Operators, o => o.Status == OperatorStatus.Running);
+        cluster.StartStore(3);
+
+        Assert.NotEqual(balanced, without);
+        Assert.Equal(without, cluster.Run(TimeSpan.FromSeconds(9)).Leaders);
+        Assert.Equal(balanced, cluster.Run(TimeSpan.FromMinutes(1)).Leaders);
     }
 
     /// <summary>An import has scattered its regions, and has filled the first one.</summary>

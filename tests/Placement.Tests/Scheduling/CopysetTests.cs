@@ -108,6 +108,7 @@ public sealed class CopysetTests
         cluster.Run(3 * _minute).StartStore(8);
         AssertGathered(Settle(cluster), "1 2 3, 7 8 9, 4 6 10");
         Assert.Equal(before, Voters(cluster));
+        Assert.All(cluster.Operators, o => Assert.Equal("balance-leader", o.Kind));
     }
 
     [Fact]
