@@ -23,12 +23,6 @@ internal sealed record PdSettings(
     /// <summary>How often PD looks for regions to move.</summary>
     public static readonly TimeSpan ScheduleInterval = TimeSpan.FromMilliseconds(200);
 
-    /// <summary>
-    /// How long an incarnation that shuts down tries to persist its release. The PD of another site waits as long,
-    /// because the release can't be persisted once the next incarnation has started.
-    /// </summary>
-    public static readonly TimeSpan ReleaseTimeout = TimeSpan.FromSeconds(1);
-
     public static readonly TimeSpan RestartBackoffMax = TimeSpan.FromSeconds(5);
 
     public EtcdConfig Etcd { get; init; } = new();

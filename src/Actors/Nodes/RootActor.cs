@@ -137,7 +137,7 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
             );
         }
 
-        Context.ActorOf(Props.Create<PdRouter>(), "pd");
+        Context.ActorOf(Props.Create<PdRouter>(), PdRouter.Name);
     }
 
     protected override void OnReceive(object message) => Opening(message);

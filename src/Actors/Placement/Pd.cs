@@ -219,6 +219,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         Timers.StartPeriodicTimer(nameof(Schedule), new Schedule(), PdSettings.ScheduleInterval);
         Context.ActorOf(PdMetricsPoller.Props(_state.ClusterId, _metrics), "metrics-poller");
         _etcd = Context.ActorOf(EtcdActor.Props(Self, _state.ClusterId, _settings), "etcd");
+        foreach (var member in AkkaCluster.Get(Context.System).State.Members)
+            Context.System.ActorAt(member.Address.HostAndPort(), PdRouter.Name).Tell(_state.Incarnation, Self);
     }
 
     /// <summary>Starts GC only once it is known whether TiDB drives it.</summary>
@@ -252,6 +254,9 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             case ClusterRecordFailed:
                 // If the meta group doesn't respond, PD itself can't continue for long, either.
                 Timers.StartSingleTimer(nameof(RecordCluster), new RecordCluster(), _settings.RestartBackoff);
+                break;
+            case TsoRequest when _isReleasing:
+                // The nodes repeat it as soon as the successor announces itself. A refusal would make clients back off.
                 break;
             case TsoRequest request:
                 TakeTimestamps(request, new TimestampCaller(Sender, request));
@@ -581,7 +586,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
     private void EndTimestamps(string error)
     {
-        foreach (var caller in _timestamps.End())
+        foreach (var caller in _timestamps.End().Where(caller => !_isReleasing || caller.Request is not TsoRequest))
             caller.Tell(_state.NoTimestamp(error));
     }
 
@@ -607,7 +612,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             return;
         }
 
-        Timers.StartSingleTimer(nameof(ReleaseTimedOut), new ReleaseTimedOut(), PdSettings.ReleaseTimeout);
+        // Without the release, the successor would wait for this long anyway.
+        Timers.StartSingleTimer(nameof(ReleaseTimedOut), new ReleaseTimedOut(), _timestamps.NextLease);
         PersistAsync(_state.Release(), _ => Context.Stop(Self));
     }
 

@@ -1,5 +1,4 @@
 using Akka.Actor;
-using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Network;
 using TiKvActors.Protocol;
@@ -12,6 +11,12 @@ namespace TiKvActors.Actors.Placement;
 /// </summary>
 internal sealed class SitePdSingleton(string site, Props pdProps) : UntypedActorWithUnboundedStash, IWithTimers
 {
+    /// <summary>
+    /// How long the PD of a newly chosen site waits for its predecessor's release, which can't be persisted once the
+    /// next incarnation has started. The old site may be lost.
+    /// </summary>
+    private static readonly TimeSpan _releaseWait = TimeSpan.FromSeconds(1);
+
     private IActorRef? _pd;
     private bool _isLeaving;
     private bool _awaitsRelease;
@@ -34,11 +39,7 @@ internal sealed class SitePdSingleton(string site, Props pdProps) : UntypedActor
         {
             case PdSiteChosen:
                 _awaitsRelease = IsChosen;
-                Timers.StartSingleTimer(
-                    nameof(IncarnationReleased),
-                    new IncarnationReleased(),
-                    PdSettings.ReleaseTimeout
-                );
+                Timers.StartSingleTimer(nameof(IncarnationReleased), new IncarnationReleased(), _releaseWait);
                 break;
             case IncarnationReleased:
                 _awaitsRelease = false;

@@ -5,6 +5,7 @@ using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Storage;
 using Xunit.Abstractions;
 using AkkaCluster = Akka.Cluster.Cluster;
 
@@ -16,11 +17,14 @@ namespace TiKvActors.Actors.Tests.Placement;
 /// </summary>
 public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
 {
+    private static readonly TimeSpan _slowWrite = TimeSpan.FromSeconds(2.5);
+
     private readonly TestCluster _group = new(
         $$"""
         {{TestCluster.NoFailureDetector}}
         tikv.pd.initial-stores = 3
         tikv.internal.pd.restart-backoff = 50ms
+        tikv.internal.pd.tso.lease = 6s
         tikv.internal.store.hand-over-timeout = 0s
         akka.cluster {
           gossip-interval = 100ms
@@ -60,6 +64,26 @@ public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
         var second = events.FindIndex(e => e is IncarnationStarted started && started.Address == next);
         Assert.IsType<IncarnationReleased>(events[second - 1]);
         Assert.Equal("value", Encoding.UTF8.GetString((await client.GetAsync("key"u8.ToArray()))!));
+    }
+
+    [Fact]
+    public async Task PD_persists_its_release_on_a_slow_disk()
+    {
+        var (pdNode, others) = await PdNodeAsync();
+        await using var tikv = await ActorClient.ConnectAsync($"127.0.0.1:{others[1].Port}");
+        await tikv.Raw.PutAsync("key"u8.ToArray(), "value"u8.ToArray());
+        using var disks = new ManualResetEventSlim();
+        foreach (var node in _group.Nodes)
+            node.Tikv.FailPoints.Set(FailPoints.JournalCommit, () => disks.Wait(_slowWrite));
+
+        AkkaCluster.Get(pdNode.System).Leave(AkkaCluster.Get(pdNode.System).SelfAddress);
+        await Task.WhenAny(pdNode.System.WhenTerminated, Task.Delay(_slowWrite));
+        disks.Set();
+
+        var next = await NextPdAsync(pdNode, others[0]);
+        var events = await others[1].PdEventsAsync();
+        var second = events.FindIndex(e => e is IncarnationStarted started && started.Address == next);
+        Assert.Contains(events[..second], e => e is IncarnationReleased);
     }
 
     /// <summary>
