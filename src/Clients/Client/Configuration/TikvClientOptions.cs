@@ -141,8 +141,9 @@ public sealed record TikvClientOptions : IBindableOptions
     /// <summary>
     /// How long a transaction's locks last without a heartbeat from its client. Other clients may then roll the
     /// transaction back. The client of a pessimistic or large transaction sends two heartbeats within this time.
+    /// Keep it well below <see cref="CallTimeout"/>, so that calls outlast the locks of a client that has died.
     /// </summary>
-    public TimeSpan LockTtl { get; set; } = TimeSpan.FromSeconds(20);
+    public TimeSpan LockTtl { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
     /// Like <see cref="LockTtl"/>, but for small optimistic transactions while they commit. The client sends no
