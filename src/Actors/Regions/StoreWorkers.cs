@@ -74,7 +74,8 @@ internal sealed class StoreWorkers : IDisposable
         _fileBuilders = new(Pool("file-builder", _workersOfEachKind, BlockingIoWorker.Props()));
 
         _hashes = new ReplicaHasher(_engine, keys.ApiVersion, store.Clock, _stopping.Token);
-        Changes = new ChangeObserver(_engine, settings.Feeds.MemoryBytes);
+        var recent = new RecentCommits(settings.Feeds.RecentCommitBytes, store.Clock);
+        Changes = new ChangeObserver(_engine, settings.Feeds.MemoryBytes, recent);
         var hasher = host.ActorOf(BlockingIoWorker.Props(), "hasher");
         _appliers = new([.. Enumerable.Range(1, settings.Store.Appliers).Select(StartApplier)]);
 

@@ -8,6 +8,7 @@ using TiKvActors.Regions;
 using TiKvActors.Regions.Feeds;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Peers.Shell;
+using TiKvActors.Regions.Stores;
 using TiKvActors.Storage.Data;
 using Action = System.Action;
 using TxnInfo = TiKvActors.Protocol.Cdcpb.TxnInfo;
@@ -49,6 +50,7 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
 
     private readonly StoreContext _store;
     private readonly KeyKindClassifier _keys;
+    private readonly PdTime _pdTime;
     private readonly FeedSettings _settings;
     private readonly IActorRef _lockCleaner;
     private readonly PeerRouter _peers;
@@ -59,6 +61,7 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
     public FeedServer(
         StoreContext store,
         KeyKindClassifier keys,
+        PdTime pdTime,
         ChangeObserver changes,
         FeedStreamTotals totals,
         FeedSettings settings,
@@ -68,6 +71,7 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
     {
         _store = store;
         _keys = keys;
+        _pdTime = pdTime;
         _settings = settings;
         _lockCleaner = lockCleaner;
         _peers = peers;
@@ -95,6 +99,8 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
     ReadProgressTable IFeedHost.Progress => _store.Progress;
 
     MonotonicClock IFeedHost.Clock => _store.Clock;
+
+    long? IFeedHost.PdMilliseconds => _pdTime.Milliseconds;
 
     void IFeedHost.Advance(IReadOnlyList<ulong> regionIds) => Context.Parent.Tell(new RoundWanted(regionIds));
 

@@ -212,6 +212,7 @@ internal sealed class Store(
                 new FeedServer(
                     store,
                     keys,
+                    node.PdTime,
                     _peers.Workers.Changes,
                     feedTotals,
                     settings.Feeds,

@@ -1,11 +1,14 @@
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
+using TiKvActors.Regions.Feeds;
 
 namespace TiKvActors.Regions.Apply;
 
 /// <summary>Receives the writes of regions from their appliers. Thread-safe.</summary>
 internal interface IChangeSink
 {
+    RecentCommits Recent { get; }
+
     /// <summary>Called after a batch is written, and before the region's next one. Must not wait.</summary>
     /// <param name="region">The region after the batch.</param>
     /// <param name="after">The applied index before the batch.</param>

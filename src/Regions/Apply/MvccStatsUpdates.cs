@@ -34,10 +34,10 @@ internal static class MvccStatsUpdates
 
     internal static void AddVersions(this MvccStats stats, long count, ulong oldestTs, ulong newestTs, ulong index)
     {
+        stats.NewestTs = Math.Max(stats.NewestTs, newestTs);
         if (count == 0)
             return;
         stats.OldestTs = stats.Versions == 0 ? oldestTs : Math.Min(stats.OldestTs, oldestTs);
-        stats.NewestTs = Math.Max(stats.NewestTs, newestTs);
         stats.Versions = Math.Min(stats.Versions + count, MaxVersions);
         stats.VersionIndex = index;
     }

@@ -67,6 +67,9 @@ internal sealed partial class RegionApplier(
     /// <summary>The number of locks; null if unknown.</summary>
     public int? LockCount => Locks?.Count;
 
+    /// <summary>The timestamp of the newest write record by the MVCC statistics, once an entry was applied.</summary>
+    public ulong NewestTs => _mvccStats.NewestTs;
+
     public WrittenTotals Written { get; private set; }
 
     /// <summary>

@@ -12,14 +12,22 @@ namespace TiKvActors.Regions.Feeds;
 /// raw keys. Owns its snapshot. Compare TiKV's components/cdc/src/initializer.rs.
 /// </summary>
 /// <param name="region">The region in the snapshot.</param>
+/// <param name="findRecent">
+/// Returns the keys of the write CF in a range that are above the checkpoint; null if only a scan can find them.
+/// </param>
 internal sealed class CatchUpScan(
     Subscription subscription,
     IDataSnapshot snapshot,
     Region region,
     APIVersion mode,
-    FeedSettings settings
+    FeedSettings settings,
+    Func<(byte[] Start, byte[] End), List<byte[]>?> findRecent
 ) : IDisposable
 {
+    private static readonly Comparer<byte[]> _keyOrder = Comparer<byte[]>.Create(
+        (a, b) => a.AsSpan().SequenceCompareTo(b)
+    );
+
     /// <summary>The commit timestamps of the rows that were ingested since the checkpoint.</summary>
     private readonly ulong[] _ingested =
     [
@@ -28,6 +36,9 @@ internal sealed class CatchUpScan(
 
     private byte[] _start = subscription.Start.ToByteArray();
     private byte[] _end = subscription.End.ToByteArray();
+
+    /// <summary>The keys that are left to read, the last one first; null while the range is scanned.</summary>
+    private Queue<byte[]>? _listed;
 
     /// <summary>The number of versions that the scan has passed because they are older than the checkpoint.</summary>
     public long SkippedVersions { get; private set; }
@@ -38,9 +49,9 @@ internal sealed class CatchUpScan(
     {
         using var reader = new EventRowReader(snapshot, mode);
         // The range of an import was empty, and its rows may still be discarded.
-        return subscription.IsRaw
-            ? !region.IsImporting && ReadValues(reader, emit, unixMilliseconds)
-            : ReadVersions(reader, emit);
+        if (subscription.IsRaw)
+            return !region.IsImporting && ReadValues(reader, emit, unixMilliseconds);
+        return _listed is null ? ReadVersions(reader, emit) : ReadListed(_listed, reader, emit);
     }
 
     public void Dispose() => snapshot.Dispose();
@@ -62,10 +73,32 @@ internal sealed class CatchUpScan(
             if (records < settings.SliceRecords && bytes < settings.BatchBytes)
                 continue;
             _end = cursor.Key.ToArray();
+            // Most ranges end within one slice, which is cheaper than a search of the whole store's commits.
+            if (_ingested.Length == 0 && findRecent((_start, _end)) is { } keys)
+                _listed = new(keys.OrderDescending(_keyOrder));
             return true;
         }
 
         return false;
+    }
+
+    private bool ReadListed(Queue<byte[]> keys, EventRowReader reader, Func<Row, int> emit)
+    {
+        using var cursor = snapshot.OpenCursor(ColumnFamily.Write, _start, _end, fillCache: false);
+        var bytes = 0;
+        for (var records = 0; records < settings.SliceRecords && bytes < settings.BatchBytes; records++)
+        {
+            if (!keys.TryDequeue(out var key))
+                return false;
+            // A record that was written again is listed twice.
+            if (keys.TryPeek(out var next) && next.AsSpan().SequenceEqual(key))
+                continue;
+            cursor.Seek(key);
+            if (cursor.Valid && cursor.Key.SequenceEqual(key))
+                bytes += ReadVersion(cursor, MvccKeys.TimestampOf(key), reader, emit);
+        }
+
+        return true;
     }
 
     /// <returns>The size of the rows that were forwarded.</returns>

@@ -26,7 +26,7 @@ internal sealed record AppliedBatch(
 /// after <see cref="Watch"/> is always queued, because appliers publish after they have written. Thread-safe. Compare
 /// TiKV's components/cdc/src/observer.rs.
 /// </summary>
-internal sealed class ChangeObserver(IDataEngine engine, long maxBytes) : IChangeSink, IDisposable
+internal sealed class ChangeObserver(IDataEngine engine, long maxBytes, RecentCommits recent) : IChangeSink, IDisposable
 {
     private const int OverheadBytes = 200;
 
@@ -40,6 +40,8 @@ internal sealed class ChangeObserver(IDataEngine engine, long maxBytes) : IChang
 
     /// <summary>Called on an applier's thread when there are writes for <see cref="TakeAll"/>.</summary>
     public Action Announce { private get; set; } = () => { };
+
+    public RecentCommits Recent => recent;
 
     public bool IsWatched(ulong regionId) => _watched.ContainsKey(regionId);
 

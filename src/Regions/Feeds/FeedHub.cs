@@ -298,7 +298,9 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
             {
                 if (!subscription.IsRaw && CheckHistory(subscription, region) is { } lost)
                     return lost;
-                scan = new CatchUpScan(subscription, snapshot, region, host.Mode, settings);
+                scan = new CatchUpScan(subscription, snapshot, region, host.Mode, settings, range =>
+                    FindRecent(region, appliedIndex, range, subscription.CheckpointTs)
+                );
             }
 
             subscription.Begin(appliedIndex, scan);
@@ -309,6 +311,14 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
             if (scan is null)
                 snapshot.Dispose();
         }
+    }
+
+    private List<byte[]>? FindRecent(Region region, ulong appliedIndex, (byte[], byte[]) range, ulong checkpointTs)
+    {
+        if (host.PdMilliseconds is not { } now)
+            return null;
+        var age = TimeSpan.FromMilliseconds(now - (long)(checkpointTs >> TimestampLayout.LogicalBits));
+        return observer.Recent.Find(region, appliedIndex, range, checkpointTs, age);
     }
 
     private static Error? CheckHistory(Subscription subscription, Region region)

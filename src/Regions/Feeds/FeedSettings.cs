@@ -11,6 +11,9 @@ internal sealed record FeedSettings(long MemoryBytes)
     /// </summary>
     public long MaxBacklogBytes { get; init; } = Math.Min(MemoryBytes / 4, 16 << 20);
 
+    /// <summary>The size of <see cref="RecentCommits"/>. It should last for a few seconds of writes.</summary>
+    public long RecentCommitBytes { get; init; } = Math.Min(MemoryBytes / 4, 16 << 20);
+
     /// <summary>The size of the events that a window's client may have received and not processed.</summary>
     public long WindowBytes { get; init; } = 1 << 20;
 

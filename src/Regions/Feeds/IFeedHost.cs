@@ -21,6 +21,9 @@ internal interface IFeedHost
 
     MonotonicClock Clock { get; }
 
+    /// <inheritdoc cref="Stores.PdTime.Milliseconds"/>
+    long? PdMilliseconds { get; }
+
     /// <summary>Runs a round that advances the safe timestamps of these regions.</summary>
     void Advance(IReadOnlyList<ulong> regionIds);
 

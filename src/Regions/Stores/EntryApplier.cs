@@ -79,6 +79,7 @@ internal sealed class EntryApplier<TPeer>(
     {
         applier.Unpublished = [];
         _regions[applier.Region.Id] = new Region(peer, applier);
+        changes?.Recent.Register(applier.Region, applier.AppliedIndex);
     }
 
     /// <summary>Writes what is pending for the region, then stops applying its entries.</summary>
@@ -86,6 +87,7 @@ internal sealed class EntryApplier<TPeer>(
     {
         if (_regions.Remove(regionId, out var region))
             WriteBatchOf(region);
+        changes?.Recent.Unregister(regionId);
     }
 
     /// <param name="isAwaited">
@@ -261,6 +263,7 @@ internal sealed class EntryApplier<TPeer>(
                 if (region.HasFailed)
                     continue;
                 var applier = region.Applier;
+                changes?.Recent.Add(applier.Region, applier.AppliedIndex, applier.NewestTs, applier.Unpublished!);
                 changes?.Publish(applier.Region, region.WrittenIndex, applier.AppliedIndex, applier.Unpublished!);
                 applier.Unpublished!.Clear();
                 region.WrittenIndex = applier.AppliedIndex;

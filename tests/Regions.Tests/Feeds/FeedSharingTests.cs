@@ -32,7 +32,7 @@ public sealed class FeedSharingTests : IFeedHost, IDisposable
         _leader = new ReadProgress(_region.Peers[0]);
         _leader.Publish(_region, term: 1, _leader.Self.Id, appliedIndex: 5);
         _peers.Add(_region.Id, _leader);
-        _changes = new ChangeObserver(_store.Engines.Data, long.MaxValue);
+        _changes = new ChangeObserver(_store.Engines.Data, long.MaxValue, new RecentCommits(0, new(new VirtualTime())));
     }
 
     ulong IFeedHost.ClusterId => 1;
@@ -41,6 +41,7 @@ public sealed class FeedSharingTests : IFeedHost, IDisposable
     IDataEngine IFeedHost.Engine => _store.Engines.Data;
     ReadProgressTable IFeedHost.Progress => _peers;
     MonotonicClock IFeedHost.Clock { get; } = new(new VirtualTime());
+    long? IFeedHost.PdMilliseconds => null;
 
     void IFeedHost.Advance(IReadOnlyList<ulong> regionIds) { }
 

@@ -34,7 +34,8 @@ internal sealed class SimFeeds : IFeedHost
         _store = store;
         _mailbox = store.NewMailbox(() => slowness);
         _tick = store.Cluster.Timeout / 12;
-        Tap = new ChangeObserver(store.Engine, world.Pick([600, 1 << 20])) { Announce = () => Post(_ => { }) };
+        var recent = new RecentCommits(world.Pick([400, 1 << 20]), store.Clock);
+        Tap = new ChangeObserver(store.Engine, world.Pick([600, 1 << 20]), recent) { Announce = () => Post(_ => { }) };
         _hub = new FeedHub(this, Tap, Totals, settings);
     }
 
@@ -53,6 +54,8 @@ internal sealed class SimFeeds : IFeedHost
     public ReadProgressTable Progress => _store.Progress;
 
     public MonotonicClock Clock => _store.Clock;
+
+    public long? PdMilliseconds => (long)_store.World.Now.TotalMilliseconds;
 
     public void Post(Action<FeedHub> call) =>
         _mailbox.Post(() =>
