@@ -385,9 +385,12 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     public virtual ulong ReleasingStartTs => 0;
 
     /// <summary>
-    /// False if the request only deletes data or releases locks. Such requests are accepted even if the disk is full.
+    /// False if the request only removes rows or releases locks. Such requests are accepted even if the disk is full.
     /// </summary>
     public virtual bool AddsData => true;
+
+    /// <summary>True if what the request adds may lead to free space, as a transaction's deletion does after GC.</summary>
+    public virtual bool MayUseReserve => false;
 
     /// <summary>
     /// Completes the request because no replica could decide it. The client should report this instead of retrying.

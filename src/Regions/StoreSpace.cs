@@ -7,6 +7,9 @@ internal sealed record StoreSpace(long FreeBytes, long ReserveBytes)
 
     public bool IsFull => FreeBytes < ReserveBytes;
 
+    /// <summary>Whether transactions may still use the reserve. Its last quarter is left to the engines and to GC.</summary>
+    public bool HasReserveLeft => FreeBytes >= ReserveBytes / 4;
+
     public bool IsExhausted => FreeBytes < ReserveBytes / 8;
 
     /// <summary>The free space above the reserve.</summary>

@@ -49,6 +49,12 @@ internal sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong pe
         }
     }
 
+    /// <summary>Whether all followers' stores that are alive have <see cref="StoreSpace.HasReserveLeft"/>.</summary>
+    public bool HaveReserveLeft =>
+        Array.TrueForAll(_followers, static member =>
+            member.Pair.Space.HasReserveLeft || member.Pair.Received.Epoch == 0
+        );
+
     public StoreSpace SpaceOf(ulong followerId) =>
         Array.Find(_followers, member => member.Follower.PeerId == followerId).Pair?.Space ?? StoreSpace.Unlimited;
 

@@ -14,6 +14,7 @@ internal sealed class FollowerSpace(
     Replica replica,
     RaftNode raft,
     PeerLiveness liveness,
+    RequestValidator validator,
     LogEntryLocator log,
     Proposer proposer,
     PeerMerge merge,
@@ -38,10 +39,10 @@ internal sealed class FollowerSpace(
     /// <summary>Returns an error if the request adds data for which no majority has room.</summary>
     public Error? CheckRoom(RegionRequest request)
     {
-        if (AllHaveRoom || !RequestValidator.AddsData(request))
+        if (AllHaveRoom || !validator.NeedsRoom(request))
             return null;
         Update();
-        return _blockingId == 0 ? null : DiskFullError(replica, _blockingId);
+        return _blockingId == 0 ? null : DiskFullError(replica, _blockingId, RequestValidator.ExplainReserve(request));
     }
 
     public bool MayUseReserve(ulong followerId) => _short?.GetValueOrDefault(followerId) is { MayUseReserve: true };
@@ -114,13 +115,13 @@ internal sealed class FollowerSpace(
         }
     }
 
-    public static Error DiskFullError(Replica replica, ulong followerId)
+    public static Error DiskFullError(Replica replica, ulong followerId, string detail = "")
     {
         var storeId = RegionTransitions.FindPeer(replica.Region, followerId)?.StoreId ?? 0;
         return RegionErrors.DiskFull(
             storeId,
             $"no majority of the replicas of {replica.RegionName} has room: "
-                + $"store {storeId} has too little free disk space above tikv.disk.reserve"
+                + $"store {storeId} has too little free disk space above tikv.disk.reserve{detail}"
         );
     }
 

@@ -77,7 +77,7 @@ internal sealed class Peer
         );
         Storage = new PeerStorage(Replica, Raft, _sender, initial);
         _backlog = new PeerBacklog(Raft, store.Pressure, Storage.Segments, store.RaftLogSpace);
-        Validator = new RequestValidator(Replica, Raft, Liveness);
+        Validator = new RequestValidator(Replica, Raft, Liveness, store.Space);
         Requests = new PeerRequestDispatcher(Replica, Raft, Liveness, Validator, _sender, store, random);
         Raft.Links = Requests.Links;
         IncomingSnapshot = new IncomingSnapshot(Replica, Raft, Requests);
@@ -87,7 +87,16 @@ internal sealed class Peer
         Merge = new PeerMerge(Replica, Raft, Validator, Requests.Proposer, Removal, initial.Merge);
         Membership = new PeerMembership(Replica, Raft, Validator, Requests.Proposer, Merge, Liveness, Storage.Segments);
         Compaction = new LogCompaction(Replica, Raft, Storage.Segments, Merge, store.RaftLogSpace);
-        FollowerSpace = new FollowerSpace(Replica, Raft, Liveness, Storage.Segments, Requests.Proposer, Merge, store);
+        FollowerSpace = new FollowerSpace(
+            Replica,
+            Raft,
+            Liveness,
+            Validator,
+            Storage.Segments,
+            Requests.Proposer,
+            Merge,
+            store
+        );
     }
 
     public RaftNode Raft { get; }

@@ -40,7 +40,7 @@ internal sealed class PeerRequestDispatcher : ITxnSchedulerHost
         Proposals = new ProposalQueue(replica, raft, Scheduler);
         Links = new FollowerLinks(replica, raft, liveness, store.Links);
         Throttle = new WriteThrottle(replica, Proposals, Links, store.Pressure);
-        Proposer = new Proposer(replica, raft, Scheduler, Proposals);
+        Proposer = new Proposer(replica, raft, validator, Scheduler, Proposals);
     }
 
     internal HeldRequests Held { get; }

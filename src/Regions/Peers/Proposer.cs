@@ -10,7 +10,13 @@ using TiKvActors.Regions.Scheduler;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>Appends commands to the leader's log. Writes that arrive together share one entry.</summary>
-internal sealed class Proposer(Replica replica, RaftNode raft, TxnScheduler scheduler, ProposalQueue proposals)
+internal sealed class Proposer(
+    Replica replica,
+    RaftNode raft,
+    RequestValidator validator,
+    TxnScheduler scheduler,
+    ProposalQueue proposals
+)
 {
     // Writes that will share the next entry.
     private readonly List<RegionRequest> _openBatch = [];
@@ -134,7 +140,7 @@ internal sealed class Proposer(Replica replica, RaftNode raft, TxnScheduler sche
             return;
         }
 
-        if (Array.Exists(requests, static request => request is not SplitRequest && RequestValidator.AddsData(request)))
+        if (Array.Exists(requests, request => request is not SplitRequest && validator.NeedsRoom(request)))
             _lastData = result;
         proposals.ReportGoneFromLog(result.Index);
         proposals.Add(result, requests, endsEarly: !MayRefuseNextEntry);

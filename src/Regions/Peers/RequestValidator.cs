@@ -8,7 +8,7 @@ using TiKvActors.Regions.Liveness;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>Finds the region error, if any, for which a peer must refuse a request.</summary>
-internal sealed class RequestValidator(Replica replica, RaftNode raft, PeerLiveness liveness)
+internal sealed class RequestValidator(Replica replica, RaftNode raft, PeerLiveness liveness, Func<StoreSpace> space)
 {
     /// <summary>The reason why the store accepts no more data; null if it does accept data.</summary>
     public string? DiskFull { get; set; }
@@ -40,10 +40,21 @@ internal sealed class RequestValidator(Replica replica, RaftNode raft, PeerLiven
         var bytes = BytesOf(request);
         if (bytes > replica.Config.MaxEntryBytes)
             return RegionErrors.RaftEntryTooLarge(replica.Region.Id, (ulong)bytes, (ulong)replica.Config.MaxEntryBytes);
-        return DiskFull is { } reason && AddsData(request)
-            ? RegionErrors.DiskFull(replica.Config.StoreId, reason)
+        return DiskFull is { } reason && NeedsRoom(request)
+            ? RegionErrors.DiskFull(replica.Config.StoreId, reason + ExplainReserve(request))
             : null;
     }
+
+    /// <summary>Returns whether the request needs free space above the reserves of the replicas' disks.</summary>
+    public bool NeedsRoom(RegionRequest request) =>
+        AddsData(request)
+        && !(request is LatchedRequest { MayUseReserve: true } && space().HasReserveLeft && liveness.HaveReserveLeft);
+
+    /// <summary>Returns what an error must add if the request would have been accepted with some reserve left.</summary>
+    public static string ExplainReserve(RegionRequest request) =>
+        request is LatchedRequest { MayUseReserve: true }
+            ? ". A replica's reserve is too low even for the deletions of transactions, which take space until GC has run"
+            : "";
 
     private bool CanServeAsFollower(RegionRequest request)
     {
@@ -67,8 +78,8 @@ internal sealed class RequestValidator(Replica replica, RaftNode raft, PeerLiven
         };
 
     /// <summary>
-    /// Returns whether the request needs disk space. Deletions free space in the end, so a full disk does not stop
-    /// them.
+    /// Returns whether the request needs disk space. Removing rows frees space in the end, so a full disk does not stop
+    /// that.
     /// </summary>
     public static bool AddsData(RegionRequest request) =>
         request switch

@@ -51,6 +51,17 @@ public sealed class FollowerSpaceTests
         Assert.Equal(0, FullRows);
     }
 
+    [Theory]
+    [InlineData(25_000, 0)]
+    [InlineData(24_000, 1)]
+    public void Full_follower_gets_the_deletions_of_transactions_while_it_has_reserve_left(long freeBytes, int rows)
+    {
+        SetSpace(_full, _fullDisk with { FreeBytes = freeBytes });
+        _cluster.Submit(_leader, new TransactionalDeletion(_leader.Context(), "old"));
+        _cluster.Tick(10);
+        Assert.Equal((0, rows), (_cluster.Stores[_other.StoreId].Data.Count, FullRows));
+    }
+
     [Fact]
     public void Full_follower_gets_the_data_before_a_deletion_that_frees_more()
     {
@@ -160,14 +171,29 @@ public sealed class FollowerSpaceTests
         return write;
     }
 
-    private void Delete(string key)
-    {
-        var deletion = new Request
+    private static Request DeletionOf(string key) =>
+        new()
         {
             CmdType = CmdType.Delete,
             Delete = new() { Key = Requests.Bytes(key) },
         };
-        _cluster.Submit(_leader, new TestWrite(_leader.Context(), TimeSpan.MaxValue, deletion));
+
+    private void Delete(string key)
+    {
+        _cluster.Submit(_leader, new TestWrite(_leader.Context(), TimeSpan.MaxValue, DeletionOf(key)));
         _cluster.Tick(10);
+    }
+
+    private sealed class TransactionalDeletion(Protocol.Kvrpcpb.Context context, string key)
+        : TestDecision(context, key)
+    {
+        public override bool MayUseReserve => true;
+
+        public override void Decide(MemoryStore store, Protocol.Metapb.Region region) { }
+
+        public override LatchedDecision Conclude(ulong? highestReadTs) =>
+            new LatchedDecision.Write([DeletionOf(Key)], 0);
+
+        public override void Complete() => Outcome.Set(null);
     }
 }

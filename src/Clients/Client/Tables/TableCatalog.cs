@@ -234,26 +234,35 @@ internal sealed class TableCatalog(TxnContext context)
             await ReadLatestAsync(table, context.Closing).ConfigureAwait(false);
         });
 
+    /// <summary>For small writes about a table. A full disk must not stop a drop, or the undoing of a change.</summary>
+    public static TransactionOptions Bookkeeping { get; } =
+        TransactionOptions.Internal with
+        {
+            MayUseDiskReserve = true,
+        };
+
     public Task EditAsync(Func<DefinitionEditor, Task> edit, CancellationToken cancellation) =>
-        RunAsync(transaction => edit(new DefinitionEditor(transaction, cancellation)), cancellation);
+        RunAsync(transaction => edit(new DefinitionEditor(transaction, cancellation)), cancellation, Bookkeeping);
 
     public async Task<T> EditAsync<T>(Func<DefinitionEditor, Task<T>> edit, CancellationToken cancellation)
     {
         T result = default!;
-        await RunAsync(
-                async transaction => result = await edit(new(transaction, cancellation)).ConfigureAwait(false),
-                cancellation
-            )
-            .ConfigureAwait(false);
+        await EditAsync(KeepResultAsync, cancellation).ConfigureAwait(false);
         return result;
+
+        async Task KeepResultAsync(DefinitionEditor editor) => result = await edit(editor).ConfigureAwait(false);
     }
 
     /// <summary>Runs a transaction of the catalog's own, which must be idempotent.</summary>
-    public async Task RunAsync(Func<ITransaction, Task> body, CancellationToken cancellation)
+    public async Task RunAsync(
+        Func<ITransaction, Task> body,
+        CancellationToken cancellation,
+        TransactionOptions? options = null
+    )
     {
         try
         {
-            await Client.RunAsync(body, TransactionOptions.Internal, cancellation).ConfigureAwait(false);
+            await Client.RunAsync(body, options ?? TransactionOptions.Internal, cancellation).ConfigureAwait(false);
         }
         catch (CommitUndeterminedException e)
         {

@@ -27,6 +27,7 @@ internal sealed class Transaction : ILayeredTransaction
     private readonly bool _isSerializable;
     private readonly bool _ignoresAmbientTransaction;
     private readonly bool _yieldsToLocks;
+    private readonly bool _mayUseDiskReserve;
 
     /// <summary>Null until the transaction adds to a counter.</summary>
     private TransactionCounters? _counters;
@@ -43,6 +44,7 @@ internal sealed class Transaction : ILayeredTransaction
         _isSerializable = context.IsSerializable(options);
         _ignoresAmbientTransaction = options is { IgnoresAmbientTransaction: true };
         _yieldsToLocks = options is { YieldsToLocks: true };
+        _mayUseDiskReserve = options is { MayUseDiskReserve: true };
         _lifetime = new TransactionLifetime(this);
         _snapshot = new TransactionSnapshot(context, startTimestamp);
         _writes = new WriteBuffer(context.Options);
@@ -597,6 +599,7 @@ internal sealed class Transaction : ILayeredTransaction
         {
             Layer = _layer,
             YieldsToLocks = _yieldsToLocks,
+            MayUseDiskReserve = _mayUseDiskReserve,
         };
         return await committer.RunAsync(cancellationToken).ConfigureAwait(false);
     }

@@ -31,4 +31,7 @@ public sealed record TransactionOptions
 
     /// <summary>True if an optimistic commit that meets a pessimistic lock reports a conflict at once.</summary>
     internal bool YieldsToLocks { get; init; }
+
+    /// <summary>True if a full disk accepts the transaction's puts, as it accepts deletions.</summary>
+    internal bool MayUseDiskReserve { get; init; }
 }

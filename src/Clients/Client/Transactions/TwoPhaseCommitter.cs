@@ -126,6 +126,9 @@ internal sealed class TwoPhaseCommitter
     /// <inheritdoc cref="TransactionOptions.YieldsToLocks"/>
     public bool YieldsToLocks { get; init; }
 
+    /// <inheritdoc cref="TransactionOptions.MayUseDiskReserve"/>
+    public bool MayUseDiskReserve { get; init; }
+
     private bool IsPessimistic => _forUpdateTs != 0;
 
     private IEnumerable<ByteString> AllKeys => _keys.Select(own => own.RequestKey);
@@ -283,7 +286,10 @@ internal sealed class TwoPhaseCommitter
             ValidatedReads = isWhole ? _check?.ForOnePhase(LowestCommitTs) : null,
             UseAsyncCommit = _fitsAsyncCommit && !isWhole,
             ForUpdateTs = _forUpdateTs,
+            Context = _context.Router.NewContext(),
         };
+        if (MayUseDiskReserve)
+            request.Context.DiskFullOpt = DiskFullOpt.AllowedOnAlmostFull;
         for (var i = 0; i < batch.Count; i++)
         {
             var own = _keys[batch[i].Index];

@@ -42,6 +42,11 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
     public override bool AddsData =>
         message is PrewriteRequest or PessimisticLockRequest or LockAvailableRequest or FlashbackToVersionRequest;
 
+    public override bool MayUseReserve =>
+        message is PrewriteRequest
+            ? AddedBytes == 0 || Context.DiskFullOpt != DiskFullOpt.NotAllowedOnFull
+            : message is PessimisticLockRequest or LockAvailableRequest;
+
     public override int AddedBytes =>
         message is PrewriteRequest prewrite
             ? prewrite.Mutations.Sum(m => m.Op is Op.Put or Op.Insert ? m.Key.Length + m.Value.Length : 0)

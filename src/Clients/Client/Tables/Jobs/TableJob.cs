@@ -189,7 +189,7 @@ internal sealed class TableJob(
         if (_heartbeat is not { } key || now < _nextHeartbeat)
             return Task.CompletedTask;
         _nextHeartbeat = now + DefinitionLease.Duration;
-        return Catalog.RunAsync(BeatAsync, cancellation);
+        return Catalog.RunAsync(BeatAsync, cancellation, TableCatalog.Bookkeeping);
 
         async Task BeatAsync(ITransaction transaction)
         {
