@@ -211,7 +211,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
                 return true;
             case ReplicaReportsRequest request:
                 ReplicaReportCollector
-                    .AskPeersAsync(request, Store.StoreId, [.. _peers.Peers], _handOver.HasBegun || _isStopReserved)
+                    .AskPeersAsync(request, Store, [.. _peers.Peers], _handOver.HasBegun || _isStopReserved)
                     .PipeTo(_host.Sender);
                 return true;
             case ReplicaReportCollector.StopReservation reservation:

@@ -2,6 +2,7 @@ using Akka.Actor;
 using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Stores;
 
 namespace TiKvActors.Actors.Stores;
@@ -89,7 +90,7 @@ internal static class ReplicaReportCollector
     /// <summary>Responds to a replica check with the reports of a store's peers.</summary>
     public static async Task<ReplicaReportsResponse> AskPeersAsync(
         ReplicaReportsRequest request,
-        ulong storeId,
+        StoreContext store,
         IReadOnlyList<IActorRef> peers,
         bool isStopping
     )
@@ -98,13 +99,14 @@ internal static class ReplicaReportCollector
             .ConfigureAwait(false);
         var wanted = reports
             .OfType<ReplicaReport>()
-            .Where(r => storeId == request.StoreId || r.Peers.Any(p => p.StoreId == request.StoreId));
+            .Where(r => store.StoreId == request.StoreId || r.Peers.Any(p => p.StoreId == request.StoreId));
         return new ReplicaReportsResponse
         {
-            StoreId = storeId,
+            StoreId = store.StoreId,
             Replicas = { wanted },
             IsComplete = reports.All(r => r is not null),
             IsStopping = isStopping,
+            IsFull = store.Resources.Space().IsFull,
         };
     }
 }

@@ -91,6 +91,8 @@ internal static class AvailabilityChecks
 
         if (outage.RegionsWithoutMajority > 0)
             broken.Add($"{RegionsHave(outage.RegionsWithoutMajority)} no majority");
+        if (outage.RegionsAwaitingVoter > 0)
+            broken.Add($"{RegionsHave(outage.RegionsAwaitingVoter)} no majority until a lagging replica has caught up");
         if (outage.IsPdAtRisk)
             atRisk.Add("PD");
         if (outage.RegionsAtRisk > 0)

@@ -1,5 +1,6 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
+using TiKvActors.Regions.Stores;
 using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 
 namespace TiKvActors.Cluster.Diagnosis;
@@ -23,7 +24,7 @@ internal sealed class OutageImpact
         ];
         var addresses = Absent.Concat(Silent).Select(n => n.Address).ToHashSet();
         // A node that responds may have another directory by now, so its address alone proves nothing.
-        LostStores = layout
+        var lostStores = layout
             .Stores.Where(s =>
                 s.PhysicallyDestroyed
                 || addresses.Contains(s.Address)
@@ -39,22 +40,22 @@ internal sealed class OutageImpact
             ),
         ];
         var withoutMember = report.Nodes.Where(n => n is { HasMemberId: true, MemberId: 0 }).Select(n => n.Address);
-        LostPdNodes = addresses.Concat(withoutMember).Concat(MissingMembers.Select(m => m.Address)).ToHashSet();
-        foreach (var set in layout.VoterSets ?? [])
-        {
-            var lost = set.StoreIds.Count(LostStores.Contains);
-            var spare = Spare(set.StoreIds.Count, lost);
-            RegionsWithLostVoter += lost > 0 ? set.Regions : 0;
-            RegionsWithoutMajority += spare < 0 ? set.Regions : 0;
-            RegionsAtRisk += spare == 0 && lost > 0 ? set.Regions : 0;
-        }
+        var lostPdNodes = addresses.Concat(withoutMember).Concat(MissingMembers.Select(m => m.Address)).ToHashSet();
+        Quorums = new ClusterQuorums(report, layout, lostStores, lostPdNodes);
+        RegionsWithLostVoter = Quorums.CountRegions(q => q.HasLostVoter);
+        RegionsWithoutMajority = Quorums.CountRegions(q => !q.HasMajorityWithout(VoterCondition.Lost));
+        RegionsAwaitingVoter = Quorums.CountRegions(q =>
+            q.HasLostVoter && q.HasMajorityWithout(VoterCondition.Lost) && !q.HasMajorityWithout(VoterCondition.Lagging)
+        );
+        RegionsAtRisk = Quorums.CountRegions(q =>
+            q.HasLostVoter && q.HasMajorityWithout(VoterCondition.Lost) && !q.Survives([], anyOthers: 1)
+        );
 
         // If the meta group responds, it has its majority, whichever nodes the reporting one can reach.
-        var lostPds = layout.PdNodes.Count(LostPdNodes.Contains);
-        var sparePds = Spare(layout.PdNodes.Count, lostPds);
-        HasLostPdNode = lostPds > 0;
-        PdLacksMajority = HasLostPdNode && sparePds < 0 && report.Meta is null;
-        IsPdAtRisk = HasLostPdNode && sparePds <= 0 && !PdLacksMajority;
+        var pd = Quorums.Pd;
+        HasLostPdNode = pd.HasLostVoter;
+        PdLacksMajority = HasLostPdNode && !pd.HasMajorityWithout(VoterCondition.Lost) && report.Meta is null;
+        IsPdAtRisk = HasLostPdNode && !pd.Survives([], anyOthers: 1) && !PdLacksMajority;
     }
 
     /// <summary>The nodes that don't respond.</summary>
@@ -63,11 +64,7 @@ internal sealed class OutageImpact
     /// <summary>The nodes that respond, but whose stores send no heartbeats to PD.</summary>
     public IReadOnlyList<NodeReport> Silent { get; }
 
-    /// <summary>The stores that don't serve.</summary>
-    public IReadOnlySet<ulong> LostStores { get; }
-
-    /// <summary>The addresses at which no voter of the meta group serves.</summary>
-    public IReadOnlySet<string> LostPdNodes { get; }
+    public ClusterQuorums Quorums { get; }
 
     /// <summary>The meta group voters whose address belongs to a live node that doesn't run them.</summary>
     public IReadOnlyList<MetaMembersResponse.Types.Member> MissingMembers { get; }
@@ -85,6 +82,9 @@ internal sealed class OutageImpact
 
     public ulong RegionsWithoutMajority { get; }
 
+    /// <summary>The number of regions that have lost a voter, and have stopped until another catches up.</summary>
+    public ulong RegionsAwaitingVoter { get; }
+
     /// <summary>The number of regions that have lost a voter, and that the loss of another one would stop.</summary>
     public ulong RegionsAtRisk { get; }
 
@@ -98,9 +98,4 @@ internal sealed class OutageImpact
             && node.Problems is [var only]
             && only.StartsWith(ErrorTexts.NotClusterMember, StringComparison.Ordinal)
         );
-
-    /// <summary>
-    /// Returns how many more voters a group can lose and keep its majority; less than 0 if it has no majority.
-    /// </summary>
-    private static int Spare(int voters, int lost) => voters - lost - ((voters / 2) + 1);
 }

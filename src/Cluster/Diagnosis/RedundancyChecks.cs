@@ -1,4 +1,5 @@
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Stores;
 using static TiKvActors.Cluster.Diagnosis.FindingText;
 using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
@@ -111,8 +112,12 @@ internal static class RedundancyChecks
             "move a member to another site: tkv ctl member replace (docs/operating/nodes.md#pd-nodes)"
         );
 
-        static string? NeededSite(IEnumerable<NodeReport> voters) =>
-            voters.GroupBy(n => n.Site).FirstOrDefault(site => 2 * site.Count() >= voters.Count())?.Key;
+        // This finding is about where the voters are, whatever their present condition.
+        static string? NeededSite(IEnumerable<NodeReport> voters)
+        {
+            var quorum = new Quorum<NodeReport>([.. voters], [], _ => VoterCondition.Ready);
+            return voters.GroupBy(n => n.Site).FirstOrDefault(site => !quorum.Survives([.. site]))?.Key;
+        }
     }
 
     /// <summary>Warns if placement rules let regions survive fewer failures than max-replicas promises.</summary>

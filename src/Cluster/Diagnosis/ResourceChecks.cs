@@ -104,5 +104,5 @@ internal static class ResourceChecks
     private static bool IsShort(NodeReport node, Resource resource) =>
         node.Resources is { } resources && resource.IsShort(resources);
 
-    private static bool HasFullDisk(NodeReport node) => node.Resources is { DiskBytes: > 0, AvailableBytes: 0 };
+    public static bool HasFullDisk(NodeReport node) => node.Resources is { DiskBytes: > 0, AvailableBytes: 0 };
 }

@@ -1,44 +1,21 @@
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Regions;
 
-/// <summary>Counts regions by the stores of their voters.</summary>
+/// <summary>Counts regions by the stores of their voters, and of those that lag.</summary>
 internal sealed class VoterSetCounts
 {
-    private static readonly EqualityComparer<ulong[]> _sameStores = EqualityComparer<ulong[]>.Create(
-        (a, b) => a.AsSpan().SequenceEqual(b),
-        stores => stores.Aggregate(0, HashCode.Combine)
-    );
+    /// <summary>The keys have no count.</summary>
+    private readonly Dictionary<VoterSet, ulong> _counts = [];
 
-    private readonly Dictionary<ulong[], VoterSet> _sets = new(_sameStores);
-    private readonly List<VoterSet> _joint = [];
-
-    public IEnumerable<VoterSet> All => _sets.Values.Concat(_joint);
+    public IEnumerable<VoterSet> All => _counts.Select(set => new VoterSet(set.Key) { Regions = set.Value });
 
     public void Add(TrackedRegion info)
     {
-        var stores = info.Voters.ToArray();
-        Array.Sort(stores);
-        if (info.Region.IsJoint())
-        {
-            var old = info
-                .Region.Peers.Where(p => p.Role is PeerRole.Voter or PeerRole.DemotingVoter)
-                .Select(p => p.StoreId);
-            _joint.Add(
-                new VoterSet
-                {
-                    StoreIds = { stores },
-                    OldStoreIds = { old },
-                    Regions = 1,
-                }
-            );
-            return;
-        }
-
-        if (!_sets.TryGetValue(stores, out var set))
-            _sets[stores] = set = new VoterSet { StoreIds = { stores } };
-        set.Regions++;
+        var set = new VoterSet { StoreIds = { info.Voters.Order() }, OldStoreIds = { info.Region.OldVoterStores() } };
+        if (info.Pending.Count > 0)
+            set.LaggingStoreIds.AddRange(info.Pending.Select(peer => peer.StoreId).Order());
+        _counts[set] = _counts.GetValueOrDefault(set) + 1;
     }
 }

@@ -11,6 +11,10 @@ public sealed partial class Region
     /// <summary>Returns whether the region is between two sets of voters, and needs a majority of each.</summary>
     internal bool IsJoint() => Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter);
 
+    /// <summary>Returns the stores of the voters from which a joint configuration departs; else none.</summary>
+    internal IEnumerable<ulong> OldVoterStores() =>
+        IsJoint() ? Peers.Where(p => p.Role is PeerRole.Voter or PeerRole.DemotingVoter).Select(p => p.StoreId) : [];
+
     /// <summary>
     /// Returns whether the peers that agree are a quorum: a majority of the voters, in a joint configuration a majority
     /// of both its halves.

@@ -24,6 +24,7 @@ internal sealed class ReplicaAvailability
 
     private readonly List<RegionReplicas> _regions = [];
     private readonly HashSet<ulong> _outOfService;
+    private readonly HashSet<ulong> _fullStores;
     private readonly bool _isComplete;
 
     /// <param name="responses">The responses received, including that store's own.</param>
@@ -32,6 +33,7 @@ internal sealed class ReplicaAvailability
         var own = responses.FirstOrDefault(a => a.StoreId == storeId);
         _isComplete = own is { IsComplete: true };
         _outOfService = [.. own?.Replicas.Where(r => r.IsOutOfService).Select(r => r.RegionId) ?? []];
+        _fullStores = [.. responses.Where(a => a.IsFull).Select(a => a.StoreId)];
         var reports = responses.SelectMany(a =>
             a.Replicas.Where(r => r.Peers.Count > 0).Select(r => (Store: a, Replica: r))
         );
@@ -87,7 +89,7 @@ internal sealed class ReplicaAvailability
         if (Name(_regions.Where(r => r.Leader is null)) is { } leaderless)
             yield return $"no leader has responded for {leaderless}";
         if (Name(NeedingStore(hasOtherMajority: true)) is { } weakened)
-            yield return $"{weakened} would have no majority, because other replicas are down, degraded or still catching up";
+            yield return $"{weakened} would have no majority, because other replicas are down, degraded, full or still catching up";
     }
 
     /// <summary>Returns the regions that have no majority of healthy, up-to-date voters without the store.</summary>
@@ -97,11 +99,29 @@ internal sealed class ReplicaAvailability
     private IEnumerable<RegionReplicas> NeedingStore(bool hasOtherMajority) =>
         _regions.Where(r =>
             r.Leader is not null
-            && !r.Region.IsMajority(p =>
-                p.Id != r.Own.Id && r.IsUpToDate(p) && !r.Leader.DegradedPeerIds.Contains(p.Id)
-            )
+            && !QuorumOf(r).Survives([r.Own.StoreId])
             && r.Region.IsMajority(p => p.Id != r.Own.Id) == hasOtherMajority
         );
+
+    private Quorum<ulong> QuorumOf(RegionReplicas replicas)
+    {
+        var region = replicas.Region;
+        var voters = region.Peers.Where(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter);
+        return new([.. voters.Select(p => p.StoreId)], [.. region.OldVoterStores()], id =>
+            ConditionOf(region.PeerOn(id)!)
+        );
+
+        VoterCondition ConditionOf(MetaPeer peer)
+        {
+            if (!replicas.Serving.Contains(peer.StoreId))
+                return VoterCondition.Lost;
+            if (!replicas.IsUpToDate(peer))
+                return VoterCondition.Lagging;
+            if (replicas.Leader!.DegradedPeerIds.Contains(peer.Id))
+                return VoterCondition.Degraded;
+            return _fullStores.Contains(peer.StoreId) ? VoterCondition.Full : VoterCondition.Ready;
+        }
+    }
 
     /// <returns>Null if there are no regions.</returns>
     private static string? Name(IEnumerable<RegionReplicas> regions) =>

@@ -80,6 +80,55 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void Lagging_replica_does_not_count_for_a_majority()
+    {
+        LagOnStore3(regions: 1);
+        Diagnose();
+        Assert.Equal("could stop 1 region, until lagging replicas have caught up", _report.Survival[0].Outcome);
+        Assert.Equal("could stop PD and 30 regions", _report.Survival[1].Outcome);
+    }
+
+    [Fact]
+    public void Region_has_stopped_if_it_has_lost_one_voter_and_another_lags()
+    {
+        LagOnStore3(regions: 1);
+        Kill(1);
+        Assert.Equal(
+            "Node n1 (store 1) does not respond, so 1 region has no majority until a lagging replica has caught up.",
+            Single(Severity.Critical, "nodes").Problem
+        );
+    }
+
+    [Theory]
+    [InlineData(100, "")]
+    [InlineData(101, "PD")]
+    public void Lagging_member_does_not_count_for_the_majority_of_PD(ulong behind, string stops)
+    {
+        _report.Meta.Members.Add(
+            new MetaMembersResponse.Types.Member
+            {
+                Address = "n1",
+                Role = MetaMembersResponse.Types.Role.Voter,
+                Responds = true,
+                Behind = behind,
+            }
+        );
+        Diagnose();
+        Assert.Equal(stops, _report.Survival[0].Stops);
+    }
+
+    [Theory]
+    [InlineData(1, "20 regions")]
+    [InlineData(4, "")]
+    public void Full_disk_does_not_count_for_regions_that_still_accept_data(int fullNodes, string stops)
+    {
+        foreach (var node in _report.Nodes.Take(fullNodes))
+            node.Resources.AvailableBytes = 0;
+        Diagnose();
+        Assert.Equal(stops, _report.Survival[0].Stops);
+    }
+
+    [Fact]
     public void Failed_link_is_named_once_although_both_ends_report_it()
     {
         _report.Nodes[0].FailedLinks.Add("n3");
@@ -668,6 +717,12 @@ public class ClusterDiagnosisTests
 
     private static VoterSet Voters(ulong regions, params ulong[] stores) =>
         new() { Regions = regions, StoreIds = { stores } };
+
+    private void LagOnStore3(ulong regions)
+    {
+        var lagging = new VoterSet(Voters(regions, 1, 2, 3)) { LaggingStoreIds = { 3 } };
+        _layout = _layout with { VoterSets = [lagging, Voters(30 - regions, 1, 2, 3)] };
+    }
 
     private void Kill(params int[] numbers)
     {

@@ -77,6 +77,8 @@ public sealed class SmallDiskTests(ITestOutputHelper print) : IAsyncLifetime
         print.WriteLine($"MiB free: {before >> 20} before, {least >> 20} at least, {FreeBytes >> 20} after");
         // After puts, RocksDB's compactions use more of the reserve.
         Assert.InRange(least, Reserve / (isBulkLoad ? 2 : 4), before);
+        await Eventually.TrueAsync(async () => await StoppedByOneNodeAsync() != "", "diagnose warns of a loss");
+        Assert.NotEmpty(await _client.Admin.Nodes.CheckSafeToStopAsync(_cluster.AddressOf(1)));
 
         await _client.Raw.DeleteRangeAsync("key", "kez");
 
@@ -115,6 +117,9 @@ public sealed class SmallDiskTests(ITestOutputHelper print) : IAsyncLifetime
             await _client.Raw.PutAsync(row.Key, row.Value);
     }
 
+    private async Task<string> StoppedByOneNodeAsync() =>
+        (await _client.Admin.Monitoring.GetReportAsync()).Survival.FirstOrDefault()?.Stops ?? "PD";
+
     /// <summary>Checks that the small store can complete a majority.</summary>
     private async Task CatchesUpAsync()
     {
@@ -123,6 +128,7 @@ public sealed class SmallDiskTests(ITestOutputHelper print) : IAsyncLifetime
             async () => (await _client.Admin.Regions.ListAsync(behind)).Regions.Count == 0,
             "no replica is behind"
         );
+        await Eventually.TrueAsync(async () => await StoppedByOneNodeAsync() == "", "diagnose allows a loss");
         await _cluster[1].KillAsync();
         for (var i = 0; i < 2400; i += 100)
             await _client.Raw.PutAsync(DiskTests.Key(i), "small");

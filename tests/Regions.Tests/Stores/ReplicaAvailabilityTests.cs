@@ -9,7 +9,7 @@ namespace TiKvActors.Regions.Tests.Stores;
 public sealed class ReplicaAvailabilityTests
 {
     private const string Weakened =
-        "region 1 would have no majority, because other replicas are down, degraded or still catching up";
+        "region 1 would have no majority, because other replicas are down, degraded, full or still catching up";
 
     private readonly PeerCluster _cluster = new(3, c =>
         c with
@@ -82,6 +82,17 @@ public sealed class ReplicaAvailabilityTests
                     [Respond(_leader), Respond(_other), .. responses]
                 ).CheckSafeToStop()
             );
+    }
+
+    [Fact]
+    public void Store_is_needed_while_another_is_full_unless_no_majority_has_room_anyway()
+    {
+        ReplicaReportsResponse[] responses = [Respond(_leader), Respond(_one), Respond(_other)];
+        responses[1].IsFull = true;
+        Assert.Empty(new ReplicaAvailability(_one.StoreId, responses).CheckSafeToStop());
+        Assert.Equal([Weakened], new ReplicaAvailability(_other.StoreId, responses).CheckSafeToStop());
+        responses[2].IsFull = true;
+        Assert.Empty(new ReplicaAvailability(_other.StoreId, responses).CheckSafeToStop());
     }
 
     [Fact]

@@ -74,11 +74,8 @@ internal static class FindingPrinter
     {
         if (report.Survival.Count > 0)
             output.Line("\nRight now, the loss of");
-        foreach (var outcome in report.Survival)
-            output.Line(
-                $"    {outcome.Failure, -14} "
-                    + $"{(outcome.Stops.Length == 0 ? "would stop nothing" : $"could stop {outcome.Stops}")}"
-            );
+        foreach (var loss in report.Survival)
+            output.Line($"    {loss.Failure, -14} {loss.Outcome}");
     }
 
     public static void WriteSurvival(Utf8JsonWriter json, ClusterReport report)

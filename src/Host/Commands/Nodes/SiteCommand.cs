@@ -237,11 +237,13 @@ internal sealed class SiteCommand(CommonOptions common)
             output.JsonLine(json => WriteJson(json, sites, plans, progress, report));
         else
             Print(output, sites, plans, progress, report);
+        // Followers always lag for a moment after their leader has moved.
+        var fatal = report.Survival.Where(loss => loss is { Stops.Length: > 0, IsDueToLag: false }).ToList();
         var isGoalMissed =
             plans.Any(plan => plan.Keyspace is null)
             && plans.All(plan => plan.Survives == SurvivalGoal.Site)
             && progress.IsDone
-            && sites.Exists(site => report.Survival.Any(s => s.Failure == $"site {site.Name}" && s.Stops.Length > 0));
+            && sites.Exists(site => fatal.Exists(loss => loss.Failure == $"site {site.Name}"));
         if (!isGoalMissed)
             return ExitCode.Done;
         output.Message(
