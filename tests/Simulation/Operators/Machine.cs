@@ -24,12 +24,25 @@ internal sealed record Volume
     public bool IsAdmitted => Membership is { Added: true } or { First.Count: > 0 };
 }
 
+internal enum DiskSpace
+{
+    Ample,
+
+    /// <summary>New writes fit, but not what a lagging replica lacks.</summary>
+    Short,
+
+    /// <summary>Nothing fits but deletions and the meta group's entries.</summary>
+    Full,
+}
+
 /// <summary>What an operator controls: the settings of a node's next start, its directory, and its process.</summary>
 internal sealed class Machine(Fleet fleet, JoinSettings settings)
 {
     public JoinSettings Settings { get; set; } = settings;
 
     public Volume Volume { get; set; } = new();
+
+    public DiskSpace Disk { get; set; }
 
     public NodeProcess? Process { get; private set; }
 
@@ -79,6 +92,9 @@ internal sealed class Fleet(World world)
 
     /// <summary>The first cluster that has served; null until one does.</summary>
     public SimCluster? Production { get; set; }
+
+    /// <summary>Whether clients write in every tick, so that a replica that misses one falls behind.</summary>
+    public bool HasLoad { get; set; }
 
     /// <summary>Called with each change of members that PD decides, before the meta group gets it.</summary>
     public Action<MetaMembersRequest> OnPdChange { get; set; } = _ => { };

@@ -70,6 +70,8 @@ internal sealed class NodeProcess
 
     public string Site => _machine.Site;
 
+    public DiskSpace Disk => _machine.Disk;
+
     /// <summary>How PD sees the node in the Akka cluster.</summary>
     public ClusterMember AkkaMember =>
         new()

@@ -20,7 +20,7 @@ internal sealed class OperatorSimulation(World world)
     private const int Replicas = 3;
     private const int MaxNodes = 5;
 
-    public static readonly IReadOnlyList<string> Profiles = ["operators", ChangeScenario.Profile];
+    public static readonly IReadOnlyList<string> Profiles = ["operators", ChangeScenario.Profile, LossScenario.Profile];
 
     public static readonly IReadOnlyList<string> Probes =
     [
@@ -30,6 +30,7 @@ internal sealed class OperatorSimulation(World world)
         VolumeAccepted,
         VolumeRefused,
         .. ChangeScenario.Probes,
+        .. LossScenario.Probes,
     ];
 
     private readonly Fleet _fleet = new(world);
@@ -43,8 +44,11 @@ internal sealed class OperatorSimulation(World world)
     public static SimResult Run(int seed, string? profile = null, int steps = DefaultSteps, TextWriter? trace = null)
     {
         var world = new World(seed, trace);
-        if ((profile ?? Profiles[seed % Profiles.Count]) == ChangeScenario.Profile)
+        profile ??= Profiles[seed % Profiles.Count];
+        if (profile == ChangeScenario.Profile)
             return new ChangeScenario(world).Run(seed, steps);
+        if (profile == LossScenario.Profile)
+            return new LossScenario(world).Run(seed, steps);
         var simulation = new OperatorSimulation(world);
         var failure = SimResult.FailureOf(() => simulation.Operate(steps));
         return new SimResult(seed, Profiles[0], world.Steps, simulation._faults, world.Coverage, failure);

@@ -53,7 +53,7 @@ internal static class Promises
         string.Join("; ", (cluster?.Groups ?? []).SelectMany(group => CheckReplicas(group, node).CheckSafeToStop()));
 
     /// <summary>Returns each set of nodes that a line of <c>diagnose</c> speaks of.</summary>
-    private static IEnumerable<(string Name, NodeProcess[] Lost)> Failures(List<NodeProcess> nodes)
+    public static IEnumerable<(string Name, NodeProcess[] Lost)> Failures(List<NodeProcess> nodes)
     {
         foreach (var (index, node) in nodes.Index())
         {
@@ -73,6 +73,7 @@ internal static class Promises
         {
             StoreId = peer.StoreId,
             IsComplete = true,
+            IsFull = group.SpaceOn(group.NodeOf(peer)!) == DiskSpace.Full,
             Replicas =
             {
                 new ReplicaReport
@@ -81,6 +82,7 @@ internal static class Promises
                     Peers = { group.Region.Peers },
                     Term = group.Term,
                     Leads = peer.Id == group.Leader?.Id,
+                    LaggingPeerIds = { group.Lagging.Select(lagging => lagging.Id) },
                 },
             },
         });
@@ -113,6 +115,7 @@ internal static class Promises
                 StoreId = node.Volume.StoreId,
                 MemberId = node.MemberId,
                 Roles = { node.AkkaMember.Roles },
+                Resources = node.Disk == DiskSpace.Full ? new NodeResources { DiskBytes = 1 << 30 } : null,
             });
         report.Nodes.AddRange(layout.Complete([.. reports], report.Cluster));
         ClusterDiagnosis.AddFindings(report, layout);

@@ -186,7 +186,11 @@ internal sealed class SimCluster
     private void Report(RaftGroup group, NodeProcess leader)
     {
         var step = SendHeartbeat(group);
-        if (step.TransferLeader is { } transfer && group.Serves(transfer.Peer, leader))
+        if (
+            step.TransferLeader is { } transfer
+            && group.Serves(transfer.Peer, leader)
+            && !group.Lagging.Contains(transfer.Peer)
+        )
             group.Elect(transfer.Peer);
         if (step.ChangePeerV2 is { } change)
         {
@@ -225,7 +229,7 @@ internal sealed class SimCluster
             Meta.Region,
             Meta.Leader!.Id,
             LastIndex,
-            living.ToDictionary(id => id, _ => LastIndex),
+            living.ToDictionary(id => id, id => Meta.Lagging.Any(peer => peer.Id == id) ? 0 : LastIndex),
             living
         );
     }
