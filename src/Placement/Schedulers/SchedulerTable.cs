@@ -2,6 +2,7 @@ using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Schedulers;
 
@@ -102,6 +103,12 @@ internal sealed class SchedulerTable
             active.RangeName = changed.RangeName;
         }
     }
+
+    /// <summary>Returns the events that remove the schedulers of stores that have become tombstones.</summary>
+    internal IEnumerable<SchedulerChanged> RemovalsFor(StoreTable stores) =>
+        _active
+            .Keys.Where(scheduler => stores.Find(scheduler.StoreId) is { State: StoreState.Tombstone })
+            .Select(scheduler => new SchedulerChanged { Scheduler = scheduler, Removed = true });
 
     private ActiveScheduler Put(Scheduler description)
     {

@@ -46,6 +46,7 @@ internal sealed class Coordinator(
         NoteTime(now);
         _lastRun = now;
         var events = new List<IMessage>();
+        events.AddRange(schedulers.RemovalsFor(stores));
         operators.Expire(regions, now);
         views.RefreshExpectedChanges();
         var view = views.Cached(now);

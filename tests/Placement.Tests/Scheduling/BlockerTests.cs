@@ -222,6 +222,20 @@ public sealed class BlockerTests
         Assert.Contains("it has no majority while stores 1, 2 are unresponsive", WaitsFor(cluster.Run(_minute), 3));
     }
 
+    [Theory]
+    [InlineData("evict-leader")]
+    [InlineData("grant-leader")]
+    public void Scheduler_of_a_store_is_removed_with_it(string scheduler)
+    {
+        var cluster = new SimulatedCluster($"{FourStores}region 1 2 3");
+        Add(cluster, scheduler, 2);
+        Add(cluster, scheduler, 3);
+        Assert.Null(Remove(cluster, 3));
+        cluster.Run(_minute).RestartPd();
+        var left = cluster.Ask<ListSchedulersResponse>(new ListSchedulersRequest { Header = cluster.Header });
+        Assert.Equal([2ul], left.Schedulers.Select(status => status.Scheduler.StoreId));
+    }
+
     // ---- Recovery
 
     [Theory]
