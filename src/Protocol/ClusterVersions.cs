@@ -15,7 +15,9 @@ internal static class ClusterVersions
     /// </summary>
     public const uint Second = 2;
 
-    /// <summary>The features of 1.0.0-rc.3: reads that map keys, and scans without a timestamp.</summary>
+    /// <summary>
+    /// The features of 1.0.0-rc.3: reads that map keys, scans without a timestamp, and changes that PD only checks.
+    /// </summary>
     public const uint Third = 3;
 
     public const uint Oldest = First;

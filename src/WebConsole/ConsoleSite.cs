@@ -160,7 +160,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
             TikvException => StatusCodes.Status503ServiceUnavailable,
             _ => StatusCodes.Status500InternalServerError,
         };
-        var reason = Format.Sentence(failure.Message);
+        var reason = Format.Sentence((failure as ServerErrorException)?.Reason ?? failure.Message);
         if (failure is not (HttpErrorException or TikvException))
         {
             options.ReportBug(failure);

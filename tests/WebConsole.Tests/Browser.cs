@@ -56,6 +56,16 @@ internal sealed class Browser(IPlaywright playwright, IBrowser browser, IPage pa
         await page.Keyboard.PressAsync("Escape");
     }
 
+    /// <summary>Checks that the open dialog gives a reason and offers no confirmation, and closes it.</summary>
+    public async Task ExpectRefusalAsync(string reason)
+    {
+        var dialog = page.GetByRole(AriaRole.Dialog);
+        await Assertions.Expect(dialog.GetByRole(AriaRole.Alert)).ToContainTextAsync(reason);
+        await Assertions.Expect(dialog).Not.ToContainTextAsync("PD answered");
+        await Assertions.Expect(dialog.GetByRole(AriaRole.Button)).ToHaveCountAsync(0);
+        await page.Keyboard.PressAsync("Escape");
+    }
+
     public async ValueTask DisposeAsync()
     {
         await browser.DisposeAsync();

@@ -4,6 +4,7 @@ using System.Text.RegularExpressions;
 using Deque.AxeCore.Playwright;
 using Microsoft.Playwright;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using static Microsoft.Playwright.Assertions;
 
 namespace TiKvActors.WebConsole.Tests;
@@ -140,7 +141,8 @@ public sealed class ConsoleBrowserTests
         await using var playground = await StartAsync("--stores 4");
         await using var client = await TikvClient.ConnectAsync(playground.Endpoint);
         await SplitAsync(client);
-        var last = (await client.Admin.Monitoring.GetReportAsync()).Nodes[^1];
+        var nodes = (await client.Admin.Monitoring.GetReportAsync()).Nodes;
+        var last = nodes[^1];
         var id = last.StoreId;
         await using var browser = await Browser.OpenAsync(playground.Management);
         await browser.GoToAsync("Stores");
@@ -152,13 +154,55 @@ public sealed class ConsoleBrowserTests
         await Expect(store).ToContainTextAsync("Drained");
         Assert.Equal(0u, (await client.Admin.Stores.GetStatusAsync(id))!.Leaders);
 
+        var (regions, _) = await client.Admin.Regions.ListAsync(new RegionFilter { StoreId = id });
+        var transfer = await browser.Page.APIRequest.GetAsync(
+            $"/actions/transfer-leader?region={regions[0].Region.Id}&store={id}"
+        );
+        Assert.StartsWith($"Store {id} cannot lead region", await transfer.TextAsync());
+
+        await browser.Link($"Pause evict-leader of store {id}").PressAsync("Enter");
+        await browser.ConfirmAsync("This interrupts the drain");
+        await Expect(store).ToContainTextAsync("Drain paused");
+        var drain = await browser.Page.APIRequest.GetAsync($"/actions/drain-store?store={id}");
+        Assert.Contains("Resume its scheduler", await drain.TextAsync());
+
+        // Only the first three nodes may run PD.
+        await browser.Link($"Remove store {nodes[1].StoreId}").PressAsync("Enter");
+        await Expect(browser.Page.GetByRole(AriaRole.Dialog))
+            .ToContainTextAsync(new Regex("can't finish yet.*no other healthy node may run PD"));
+        await browser.Page.Keyboard.PressAsync("Escape");
+
         await browser.Link($"Remove store {id}").PressAsync("Enter");
         await browser.ConfirmAsync("can never return");
         await Expect(store).ToHaveCountAsync(0);
+        await Expect(browser.Page.Locator("#schedulers")).Not.ToContainTextAsync("evict-leader");
         await browser.GoToAsync("Events");
         await browser.Link("Actions").ClickAsync();
         await Expect(browser.Rows("Events"))
             .ToContainTextAsync([$"Remove store {id}: requested by 127.0.0.1", $"Drain store {id}"]);
+    }
+
+    [ProgramFact(Browser.Program)]
+    public async Task Operator_removes_a_PD_node_of_the_demo_but_no_second_store()
+    {
+        await using var playground = await StartAsync("--demo");
+        var nodes = (await playground.Client.Admin.Monitoring.GetReportAsync()).Nodes;
+        await using var browser = await Browser.OpenAsync($"{playground.Management}/stores");
+        var url = $"/actions/remove-store?store={nodes[1].StoreId}";
+        await Eventually.TrueAsync(
+            async () =>
+                await browser.Page.APIRequest.GetAsync(url) is { Ok: true } dialog
+                && !(await dialog.TextAsync()).Contains("finish yet"),
+            "PD has heard from all nodes"
+        );
+
+        await browser.Link($"Remove store {nodes[1].StoreId}").ClickAsync();
+        await browser.ConfirmAsync("can never return");
+        await Expect(browser.Rows("Stores").Filter(new() { HasText = nodes[1].Address })).ToHaveCountAsync(0);
+        await Expect(browser.Page.Locator("#health")).ToContainTextAsync("Healthy");
+
+        await browser.Link($"Remove store {nodes[2].StoreId}").ClickAsync();
+        await browser.ExpectRefusalAsync("only 2 would be left");
     }
 
     [ProgramFact(Browser.Program)]

@@ -82,6 +82,8 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
             ($"DELETE /actions/remove-store?store={store}", 405, "GET or POST"),
             ("POST /actions/remove-store", 400, "store is missing"),
             ($"POST /actions/remove-store?store={store}&force=1", 400, "force is unknown"),
+            ($"GET /actions/remove-store?store={store}", 409, $"Store {store} cannot be removed"),
+            ("GET /actions/limit?keyspace=absent&requests=1", 409, "There is no keyspace named absent"),
             ("POST /actions/drain-store?store=99999999", 404, "no store"),
             ($"POST /actions/undrain-store?store={store}", 409, "is not drained"),
             ($"POST /actions/cancel-removal?store={store}", 409, "is not being removed"),
@@ -108,7 +110,7 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
         }
 
         // Asking for the confirmation is no change either.
-        Assert.Contains("can never return", (await SendAsync($"GET /actions/remove-store?store={store}")).Text);
+        Assert.Contains("safe-to-stop", (await SendAsync($"GET /actions/drain-store?store={store}")).Text);
         Assert.Equal(before, await StateAsync(client));
     }
 
@@ -178,18 +180,6 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
         }
 
         await client.Raw.DeleteAsync(Markup);
-    }
-
-    [Fact]
-    public async Task Removal_of_a_store_warns_that_its_node_is_in_the_meta_group()
-    {
-        await using var client = await TikvClient.ConnectAsync(cluster.Endpoint);
-        var report = await client.Admin.Monitoring.GetReportAsync();
-        var member = report.Meta.Members.First(m => m.Leads);
-        var store = report.Nodes.Single(node => node.Address == member.Address).StoreId;
-        var page = await _http.GetStringAsync($"/actions/remove-store?store={store}");
-        Assert.Contains($"member {member.Id} of the meta group", page);
-        Assert.Contains($"member {member.Id} of the meta group", page);
     }
 
     [Fact]

@@ -32,6 +32,9 @@ public class ServerErrorException(string message) : TikvException(message)
 {
     /// <summary>The import or flashback that has fenced the region; null for other errors.</summary>
     internal ulong? ClosedBy { get; init; }
+
+    /// <summary>The cluster's own words, without the name of the call; null if the message has more.</summary>
+    internal string? Reason { get; init; }
 }
 
 /// <summary>The user that the client's certificate names lacks a grant. The message says which one.</summary>

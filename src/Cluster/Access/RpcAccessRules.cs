@@ -161,6 +161,9 @@ internal static class RpcAccessRules
         {
             MetaMembersRequest { List: not null } => _monitor,
             GetTimelineRequest { Marks: true } => _admin,
+            RemoveStoreRequest { CheckOnly: true }
+            or AddOperatorRequest { CheckOnly: true }
+            or ChangeAccessRequest { CheckOnly: true } => _admin,
             RangeRequest range when EtcdSafePointKey.IsReadBy(range) => _user,
             PutRequest put when EtcdSafePointKey.IsWrittenBy(put) => _change,
             _ => _all.GetValueOrDefault(method),

@@ -32,7 +32,7 @@ internal static class PlaygroundAddress
         if (GrpcOf(store, options) is { Enabled: true, Common.Host: Host } grpc)
         {
             ports.AddRange(grpc.StorePort, grpc.StatusPort);
-            if (store <= options.Pds)
+            if (options.MayRunPd(store))
                 ports.Add(grpc.PdPort);
         }
 

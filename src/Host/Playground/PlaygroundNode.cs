@@ -168,7 +168,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
     private NodeOptions OptionsOf(Config settings) =>
         new()
         {
-            Roles = number <= options.Pds ? [NodeRoles.Pd, NodeRoles.Store] : [NodeRoles.Store],
+            Roles = options.MayRunPd(number) ? [NodeRoles.Pd, NodeRoles.Store] : [NodeRoles.Store],
             DataDirectory = DirectoryOf(root, number),
             Host = PlaygroundAddress.Host,
             Port = Port,

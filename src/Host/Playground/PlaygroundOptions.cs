@@ -9,11 +9,17 @@ internal sealed record PlaygroundOptions
 {
     public required int Stores { get; init; }
 
-    /// <summary>How many nodes may run PD, counted from the first one. These are the meta group members.</summary>
+    /// <summary>How many nodes are the first members of the meta group, counted from the first one.</summary>
     public required int Pds { get; init; }
 
     /// <summary>Returns how many nodes may run PD by default.</summary>
     public static int PdsOf(int stores) => Math.Min(stores, 3);
+
+    /// <summary>
+    /// Returns whether a node has the role pd. The demo's other nodes stand by, so that any store can be removed. They
+    /// would join a group of fewer than three members at once.
+    /// </summary>
+    public bool MayRunPd(int number) => number <= Pds || (IsDemo && Pds >= 3);
 
     /// <summary>Returns how many replicas a region has.</summary>
     public static int ReplicasOf(int stores) => Math.Min(stores, 3);

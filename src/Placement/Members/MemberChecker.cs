@@ -25,6 +25,12 @@ internal sealed class MemberChecker(
     private readonly List<Member> _present = [.. observed.Members.Where(m => !m.Removed)];
     private readonly int _needed = MetaMemberCounts.NeededFor(rules.GeneralVoters);
 
+    private string Need => $"PD needs {Plurals.Count(_needed, "member")}";
+
+    private string NoCandidate =>
+        $"{Need}, and no other healthy node may run PD. "
+        + "Add a node with the role pd, or choose one that has it: tkv ctl member add";
+
     public MemberStep Next()
     {
         if (observed.Members.FirstOrDefault(m => m is { Removed: true, Role: not Role.Removed }) is { } removed)
@@ -42,6 +48,13 @@ internal sealed class MemberChecker(
         if (leaving.Responds && _present.Find(m => !m.Responds) is { } silent)
             return new MemberStep($"PD keeps member {leaving.Id} until {Describe(silent)} responds, or is removed");
         return Remove(leaving);
+    }
+
+    /// <returns>Null if the other members are enough, or a node could take this one's place.</returns>
+    public string? CheckCanLeave(ulong memberId)
+    {
+        var staying = _present.FindAll(m => m.Id != memberId && !MustLeave(m));
+        return staying.Count >= _needed || FindBestStores(staying, isUrgent: true).Count > 0 ? null : NoCandidate;
     }
 
     private bool MustLeave(Member member) =>
@@ -87,26 +100,22 @@ internal sealed class MemberChecker(
     /// <param name="replaced">The member whose place the new one takes; null for a vacancy.</param>
     private MemberStep Add(Member? replaced)
     {
-        var need = $"PD needs {Plurals.Count(_needed, "member")}";
         // Restarts for a new role would collide with those of a rolling upgrade.
         if (FindNodeToUpgrade() is { } old)
         {
             return versions.ReportOf(old) is null
                 ? new MemberStep($"PD has yet to hear from {old}")
-                : new MemberStep($"{need}, and adds none until {old} is upgraded") { IsStuck = true };
+                : new MemberStep($"{Need}, and adds none until {old} is upgraded") { IsStuck = true };
         }
 
-        var candidates = FindBestStores(isUrgent: replaced is not { Responds: true });
+        var staying = _present.FindAll(m => !MustLeave(m));
+        var candidates = FindBestStores(staying, isUrgent: replaced is not { Responds: true });
         if (candidates.Count == 0)
-        {
-            var reason = $"{need}, and no other healthy node may run PD. Add a node, or choose one: tkv ctl member add";
-            return new MemberStep(reason) { IsStuck = true };
-        }
-
+            return new MemberStep(NoCandidate) { IsStuck = true };
         if (candidates.Find(store => string.IsNullOrEmpty(CheckNode(store))) is not { } chosen)
             return new MemberStep($"{candidates[0].Address} cannot become a PD node yet: {CheckNode(candidates[0])}");
         var progress = replaced is null
-            ? $"{need}, and adds one on {chosen.Address}"
+            ? $"{Need}, and adds one on {chosen.Address}"
             : $"PD replaces {Describe(replaced)} by one on {chosen.Address}";
         if (CheckNode(chosen) is null)
             return new MemberStep(progress) { NodeToAsk = chosen.Address };
@@ -139,9 +148,8 @@ internal sealed class MemberChecker(
     /// Returns the stores that the rules for all keys allow beside the remaining members, and that are farthest from
     /// them. PD never moves a member, so it waits for the best place unless it lacks a voter.
     /// </summary>
-    private List<Store> FindBestStores(bool isUrgent)
+    private List<Store> FindBestStores(List<Member> staying, bool isUrgent)
     {
-        var staying = _present.FindAll(m => !MustLeave(m));
         var others = staying.Select(m => view.Stores.At(m.Address)?.Id).OfType<ulong>().ToList();
         var sites = staying.ToLookup(m => SiteOf(m.Address));
         var fit = view.GeneralVoterFit;

@@ -27,6 +27,12 @@ internal sealed class MemberService(ClusterViewFactory views, PlacementRuleServi
         return step;
     }
 
+    /// <inheritdoc cref="MemberChecker.CheckCanLeave"/>
+    public string? CheckCanLeave(ulong memberId, TimeSpan now) =>
+        _observed is null
+            ? NextStep(now).Progress
+            : new MemberChecker(views.Cached(now), rules, versions, _observed).CheckCanLeave(memberId);
+
     /// <summary>Returns what PD is doing or waiting for.</summary>
     public MemberStep NextStep(TimeSpan now)
     {

@@ -60,6 +60,8 @@ internal sealed class OperatorService(
             return;
         }
 
+        if (request.CheckOnly)
+            return;
         var begun = controller.Begin(GoalOf(request, info, view), call.Events, call.Now);
         if (begun.Status is OperatorStatus.Running or OperatorStatus.Success)
             call.Response.Operator = begun.Describe(call.Now);

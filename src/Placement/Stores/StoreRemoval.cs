@@ -46,6 +46,8 @@ internal sealed class StoreRemoval(
             call.FailNoStore(request.StoreId);
         else if (CheckCanRemove(store, request.PhysicallyDestroyed, call.Now) is { } reason)
             call.FailInvalid(reason);
+        else if (request.CheckOnly)
+            call.Response.Obstacles.AddRange(FindObstacles(store, call.Now));
         else
             Begin(store, request.PhysicallyDestroyed, call);
     }
@@ -180,6 +182,25 @@ internal sealed class StoreRemoval(
         }
 
         return null;
+    }
+
+    /// <summary>Returns why a removal that PD accepts would not finish with the stores as they are now.</summary>
+    private IEnumerable<string> FindObstacles(Store store, TimeSpan now)
+    {
+        var view = views.Cached(now);
+        var takers = view.UpStores.Where(id => id != store.Id && !view.IsFull(id)).ToList();
+        var examined = regions.On(store.Id).Peers.All.Take(MaxExamined).Select(id => regions.Find(id)!);
+        if (examined.FirstOrDefault(info => info.Voters.Contains(store.Id) && !CanMove(info)) is { } stuck)
+            yield return $"no store can take its replica of region {stuck.Id}: "
+                + "the others have one, or are unavailable, full or ruled out. Start or add a store";
+        if (MetaMemberOn(store) is { } member && memberChanges.CheckCanLeave(member, now) is { } reason)
+            yield return $"its node is member {member} of the meta group: {reason}";
+
+        bool CanMove(TrackedRegion info)
+        {
+            var (fit, others) = view.RoleOf(info, store.Id);
+            return takers.Except(info.Voters).Any(id => fit.Takes(id, others));
+        }
     }
 
     /// <returns>Null if isolation-level lets every replica of the store move to another one.</returns>

@@ -114,6 +114,13 @@ internal static class AccessActions
                         + $"{string.Join(", ", unconfirmed)}."
                     : "The change is in force on all nodes."
             )
+            {
+                CheckAsync = async () =>
+                {
+                    await make(consoleRequest.Admin.Access.CheckingOnly());
+                    return [];
+                },
+            }
         );
     }
 }

@@ -1,4 +1,5 @@
 using Microsoft.AspNetCore.Http;
+using TiKvActors.Protocol;
 using TiKvActors.WebConsole.Cluster;
 using TiKvActors.WebConsole.Web;
 
@@ -6,7 +7,7 @@ namespace TiKvActors.WebConsole.Actions;
 
 /// <summary>
 /// The console's actions by name. <c>GET /actions/NAME</c> describes a change, and <c>POST</c> to the same URL makes
-/// it. Both check it in the same way.
+/// it. A change that must fail is refused by both, so nobody is asked to confirm it.
 /// </summary>
 internal static class ActionCatalog
 {
@@ -68,7 +69,11 @@ internal static class ActionCatalog
         await consoleRequest.ReadReportAsync();
         var change = await prepare(consoleRequest);
         consoleRequest.Query.RefuseUnknown();
-        return change;
+        // An older PD would make the change instead of checking it.
+        var canCheck = consoleRequest.Report.Cluster.Versions?.Version >= ClusterVersions.Third;
+        if (change.CheckAsync is null || !canCheck || HttpMethods.IsPost(consoleRequest.Http.Request.Method))
+            return change;
+        return change with { Warnings = [.. await change.CheckAsync(), .. change.Warnings] };
     }
 
     private static void Require(bool isAllowed, string otherwise)

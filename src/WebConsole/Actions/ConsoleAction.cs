@@ -11,6 +11,11 @@ public sealed record ConsoleAction(string Title, IReadOnlyList<string> Effects, 
     /// <summary>Why the change may make the cluster unavailable now, or lose data.</summary>
     public IReadOnlyList<string> Warnings { get; init; } = [];
 
+    /// <summary>
+    /// Asks PD whether it would accept the change, and throws if not. Returns further warnings. Null if PD isn't asked.
+    /// </summary>
+    public Func<Task<IEnumerable<string>>>? CheckAsync { get; init; }
+
     /// <summary>Whether the change can't be undone.</summary>
     public bool IsDestructive { get; init; }
 }

@@ -51,6 +51,20 @@ internal static class MemberActions
         };
     }
 
+    /// <summary>Returns the reasons of <c>safe-to-stop</c> against stopping a node now, as sentences.</summary>
+    public static async Task<IReadOnlyList<string>> CheckSafeToStopAsync(ConsoleRequest consoleRequest, string node)
+    {
+        // A node that does not answer can't be asked, and the cluster already does without it.
+        if (!consoleRequest.Report.Nodes.Any(report => report.Address == node && report.Responds))
+            return [];
+        var reasons = await consoleRequest.Admin.Nodes.CheckSafeToStopAsync(node, consoleRequest.Cancellation);
+        return [.. reasons.Select(reason => Format.Sentence($"{node} is not safe to stop now: {reason}"))];
+    }
+
+    /// <summary>Returns a warning if the user would lose the console with a node.</summary>
+    public static IReadOnlyList<string> CheckConsole(ConsoleRequest consoleRequest, string node) =>
+        node == consoleRequest.Report.Cluster.Self.Address ? ["This node serves the console that you are using."] : [];
+
     private static string Find(ConsoleRequest consoleRequest)
     {
         var node = consoleRequest.Query.Text("node") ?? throw Query.Missing("node");
@@ -59,16 +73,6 @@ internal static class MemberActions
             : throw HttpErrorException.NotFound($"There is no member {node}.");
     }
 
-    private static async Task<IReadOnlyList<string>> WarningsAsync(ConsoleRequest consoleRequest, string node)
-    {
-        // A node that does not answer can't be asked, and the cluster already does without it.
-        if (!consoleRequest.Report.Nodes.Any(report => report.Address == node && report.Responds))
-            return [];
-        var reasons = await consoleRequest.Admin.Nodes.CheckSafeToStopAsync(node, consoleRequest.Cancellation);
-        string[] own =
-            node == consoleRequest.Report.Cluster.Self.Address
-                ? ["This node serves the console that you are using."]
-                : [];
-        return [.. reasons.Select(Format.Sentence), .. own];
-    }
+    private static async Task<IReadOnlyList<string>> WarningsAsync(ConsoleRequest consoleRequest, string node) =>
+        [.. await CheckSafeToStopAsync(consoleRequest, node), .. CheckConsole(consoleRequest, node)];
 }

@@ -28,7 +28,18 @@ internal static class RegionActions
                 await consoleRequest.Admin.Scheduling.TransferLeaderAsync(region.Id, storeId);
                 return "The transfer has begun.";
             }
-        );
+        )
+        {
+            CheckAsync = async () =>
+            {
+                await consoleRequest.Admin.Scheduling.CheckTransferAsync(
+                    region.Id,
+                    storeId,
+                    consoleRequest.Cancellation
+                );
+                return [];
+            },
+        };
     }
 
     public static async Task<ConsoleAction> SplitAsync(ConsoleRequest consoleRequest)
@@ -45,7 +56,8 @@ internal static class RegionActions
         return new ConsoleAction(
             $"Split region {region.Id}",
             [
-                $"The region becomes two. The second begins at {consoleRequest.Keys.Label(regionKey)}. No data moves.",
+                $"The region becomes two. The second begins at {consoleRequest.Keys.Label(regionKey)}. "
+                    + "No data moves.",
                 "PD may merge small regions again later.",
             ],
             async () =>
@@ -78,7 +90,13 @@ internal static class RegionActions
                 );
                 return "The scheduler is paused.";
             }
-        );
+        )
+        {
+            Warnings =
+                scheduler.Name == StoreActions.EvictLeader
+                    ? [$"This interrupts the drain: store {scheduler.StoreId} gets leaders again until the pause ends."]
+                    : [],
+        };
     }
 
     public static async Task<ConsoleAction> ResumeSchedulerAsync(ConsoleRequest consoleRequest)

@@ -8,14 +8,17 @@ namespace TiKvActors.WebConsole.Actions;
 internal static class StoreActions
 {
     /// <summary>The scheduler that drains a store.</summary>
-    private const string EvictLeader = "evict-leader";
+    public const string EvictLeader = "evict-leader";
 
     public static async Task<ConsoleAction> DrainAsync(ConsoleRequest consoleRequest)
     {
         var (id, store) = Find(consoleRequest);
-        var drained = await ListDrainedAsync(consoleRequest);
+        var drains = await ListDrainsAsync(consoleRequest);
+        var drained = drains.Where(drain => drain.PausedMillis == 0).Select(drain => drain.Scheduler.StoreId).ToList();
         if (drained.Contains(id))
             throw HttpErrorException.Conflict($"Store {id} is already drained.");
+        if (drains.Any(drain => drain.Scheduler.StoreId == id))
+            throw HttpErrorException.Conflict($"The drain of store {id} is paused. Resume its scheduler.");
         if (
             !consoleRequest.Report.Stores.Any(other =>
                 other != store && other.Condition == StoreCondition.Up && !drained.Contains(other.Store.Id)
@@ -24,13 +27,19 @@ internal static class StoreActions
             throw HttpErrorException.Conflict(
                 $"No store can take the leaders of store {id}: the others are drained or unavailable."
             );
+        var node = store.Store.Address;
+        var warnings = (await MemberActions.CheckSafeToStopAsync(consoleRequest, node)).ToList();
+        if (drained.Count > 0)
+            warnings.Add(
+                "Other stores are drained, too. A region keeps its leader if all of its replicas are on drained stores."
+            );
         return new ConsoleAction(
             $"Drain store {id}",
             [
                 $"PD moves the {Format.Count(store.Leaders, "leader")} of this store to other stores, "
                     + "and gives it no new ones.",
-                "Its replicas stay. Once it leads nothing, you can restart it without an election. "
-                    + "Undrain it afterwards.",
+                "Its replicas stay, and regions may need them for a majority. "
+                    + $"Restart it only if tkv ctl cluster safe-to-stop {node} succeeds, and undrain it afterwards.",
             ],
             async () =>
             {
@@ -42,21 +51,14 @@ internal static class StoreActions
             }
         )
         {
-            Warnings =
-                drained.Count == 0
-                    ? []
-                    :
-                    [
-                        "Other stores are drained, too. "
-                            + "A region keeps its leader if all of its replicas are on drained stores.",
-                    ],
+            Warnings = warnings,
         };
     }
 
     public static async Task<ConsoleAction> UndrainAsync(ConsoleRequest consoleRequest)
     {
         var (id, _) = Find(consoleRequest);
-        if (!(await ListDrainedAsync(consoleRequest)).Contains(id))
+        if ((await ListDrainsAsync(consoleRequest)).All(drain => drain.Scheduler.StoreId != id))
             throw HttpErrorException.Conflict($"Store {id} is not drained.");
         return new ConsoleAction(
             $"Undrain store {id}",
@@ -83,7 +85,7 @@ internal static class StoreActions
                 [
                     $"PD moves the {Format.Count(store.Regions, "replica")} on {store.Store.Address} to other stores.",
                     "You can cancel until the last one has left, which may take only seconds. "
-                        + "After that, the store can never return.",
+                        + "After that, its node stops, and the store can never return.",
                 ],
                 async () =>
                 {
@@ -93,7 +95,11 @@ internal static class StoreActions
             )
             {
                 IsDestructive = true,
-                Warnings = [.. RemovalWarnings(consoleRequest, store)],
+                Warnings = MemberActions.CheckConsole(consoleRequest, store.Store.Address),
+                CheckAsync = async () =>
+                    (await consoleRequest.Admin.Stores.CheckRemovalAsync(id, consoleRequest.Cancellation)).Select(
+                        obstacle => $"This removal can't finish yet. {Format.Sentence(obstacle)}"
+                    ),
             }
         );
     }
@@ -103,6 +109,8 @@ internal static class StoreActions
         var (id, store) = Find(consoleRequest);
         if (store.Condition != StoreCondition.Removing)
             throw HttpErrorException.Conflict($"Store {id} is not being removed.");
+        if (store.Store.PhysicallyDestroyed)
+            throw HttpErrorException.Conflict($"Store {id} was removed as destroyed, so it cannot come back.");
         return Task.FromResult(
             new ConsoleAction(
                 $"Keep store {id}",
@@ -125,37 +133,10 @@ internal static class StoreActions
         return (id, status ?? throw HttpErrorException.NotFound($"There is no store {id}. It may have been removed."));
     }
 
-    /// <summary>Returns the ids of the stores that are drained, or being drained.</summary>
-    public static HashSet<ulong> DrainedIn(ListSchedulersResponse schedulers) =>
-        [
-            .. schedulers
-                .Schedulers.Where(status => status.Scheduler.Name == EvictLeader)
-                .Select(status => status.Scheduler.StoreId),
-        ];
+    /// <summary>Returns the schedulers that drain stores. One that is paused has no effect.</summary>
+    public static IEnumerable<SchedulerStatus> DrainsIn(ListSchedulersResponse schedulers) =>
+        schedulers.Schedulers.Where(status => status.Scheduler.Name == EvictLeader);
 
-    private static IEnumerable<string> RemovalWarnings(ConsoleRequest consoleRequest, StoreStatus store)
-    {
-        var report = consoleRequest.Report;
-        var others = report.Stores.Count(other => other != store && other.Condition == StoreCondition.Up);
-        if (report.Replication?.Replicas is { } count && others < count)
-            yield return $"Regions need {count} replicas, "
-                + $"but only {Format.Count(others, "other store")} can take them. Add a store first.";
-
-        var node = report.Nodes.FirstOrDefault(n => n.StoreId == store.Store.Id)?.Address;
-        if (
-            report.Meta?.Members.FirstOrDefault(m =>
-                m.Address == node && m.Role != MetaMembersResponse.Types.Role.Removed
-            ) is
-            { } member
-        )
-        {
-            yield return Format.Sentence(
-                $"its node is member {member.Id} of the meta group, in which PD persists. "
-                    + "If PD needs that member, the removal waits until another node can take over"
-            );
-        }
-    }
-
-    private static async Task<HashSet<ulong>> ListDrainedAsync(ConsoleRequest consoleRequest) =>
-        DrainedIn(await consoleRequest.Admin.Scheduling.ListSchedulersAsync(consoleRequest.Cancellation));
+    private static async Task<IEnumerable<SchedulerStatus>> ListDrainsAsync(ConsoleRequest consoleRequest) =>
+        DrainsIn(await consoleRequest.Admin.Scheduling.ListSchedulersAsync(consoleRequest.Cancellation));
 }

@@ -222,6 +222,39 @@ public sealed class BlockerTests
         Assert.Contains("it has no majority while stores 1, 2 are unresponsive", WaitsFor(cluster.Run(_minute), 3));
     }
 
+    [Fact]
+    public void Check_of_a_removal_changes_nothing_and_says_if_no_store_can_take_a_replica()
+    {
+        var cluster = new SimulatedCluster($"{FourStores}region 1 2 3");
+        var check = new RemoveStoreRequest
+        {
+            Header = cluster.Header,
+            StoreId = 3,
+            CheckOnly = true,
+        };
+        Assert.Empty(cluster.Ask<RemoveStoreResponse>(check).Obstacles);
+        Assert.Equal("1 2 3", cluster.Run(_minute).Regions);
+        cluster.Kill(4);
+        Assert.StartsWith(
+            "no store can take",
+            Assert.Single(cluster.Run(_minute).Ask<RemoveStoreResponse>(check).Obstacles)
+        );
+    }
+
+    [Fact]
+    public void Check_of_a_transfer_begins_no_operator()
+    {
+        var cluster = new SimulatedCluster($"{ThreeStores}region 1 2 3");
+        var check = new AddOperatorRequest
+        {
+            RegionId = cluster.RegionIds[0],
+            LeaderStoreId = 2,
+            CheckOnly = true,
+        };
+        Assert.Null(Refusal<AddOperatorResponse>(cluster, check));
+        Assert.Equal("1:1", cluster.Run(_minute).Leaders);
+    }
+
     [Theory]
     [InlineData("evict-leader")]
     [InlineData("grant-leader")]

@@ -10,6 +10,11 @@ public sealed class AccessApi
 
     internal AccessApi(ClusterConnection connection) => _connection = connection;
 
+    private bool ChecksOnly { get; init; }
+
+    /// <summary>Returns an API whose changes PD only checks. Needs <see cref="ClusterVersions.Third"/>.</summary>
+    internal AccessApi CheckingOnly() => new(_connection) { ChecksOnly = true };
+
     /// <summary>Returns whether access control is on, and all grants and limits.</summary>
     public async Task<AccessInfo> GetAsync(CancellationToken cancellationToken = default)
     {
@@ -85,6 +90,7 @@ public sealed class AccessApi
         CancellationToken cancellationToken
     )
     {
+        request.CheckOnly = ChecksOnly;
         var response = await _connection
             .ChangePdAsync<ChangeAccessResponse>("change of access", request.Clone, cancellationToken)
             .ConfigureAwait(false);

@@ -37,6 +37,21 @@ internal sealed class SchedulingApi(ClusterConnection connection)
             cancellationToken
         );
 
+    /// <summary>Checks a leader transfer without beginning it. Needs <see cref="ClusterVersions.Third"/>.</summary>
+    /// <exception cref="ServerErrorException">PD would refuse the transfer.</exception>
+    public Task CheckTransferAsync(ulong regionId, ulong storeId, CancellationToken cancellationToken) =>
+        connection.AskPdAsync<AddOperatorResponse>(
+            $"check of a leader transfer of region {regionId}",
+            () =>
+                new AddOperatorRequest
+                {
+                    RegionId = regionId,
+                    LeaderStoreId = storeId,
+                    CheckOnly = true,
+                },
+            cancellationToken
+        );
+
     public Task<Operator> MovePeerAsync(
         ulong regionId,
         ulong fromStoreId,

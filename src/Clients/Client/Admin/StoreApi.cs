@@ -77,6 +77,22 @@ internal sealed class StoreApi(ClusterConnection connection)
             cancellationToken
         );
 
+    /// <summary>Checks a removal without beginning it. Needs <see cref="ClusterVersions.Third"/>.</summary>
+    /// <returns>Why the removal could begin, but not finish.</returns>
+    /// <exception cref="ServerErrorException">PD would refuse the removal.</exception>
+    public async Task<IReadOnlyList<string>> CheckRemovalAsync(ulong storeId, CancellationToken cancellationToken)
+    {
+        var request = new RemoveStoreRequest { StoreId = storeId, CheckOnly = true };
+        var response = await connection
+            .AskPdAsync<RemoveStoreResponse>(
+                $"check of the removal of store {storeId}",
+                request.Clone,
+                cancellationToken
+            )
+            .ConfigureAwait(false);
+        return response.Obstacles;
+    }
+
     /// <summary>
     /// Cancels the removal of a store. PD then balances the stores again, so the store gets its share of the data.
     /// </summary>

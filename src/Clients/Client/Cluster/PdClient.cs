@@ -214,7 +214,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                     refused++;
                     if (refused < _addresses.Length)
                         break;
-                    throw call.Refused($"PD answered {reply.Status}: {reply.Problem}");
+                    throw call.Refused($"{reply.Problem}");
                 case null when reply.Status is StatusCode.Unimplemented or StatusCode.InvalidArgument:
                     throw call.Refused($"PD answered {reply.Status}: {reply.Problem}");
                 case null:
@@ -241,6 +241,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                         return null;
                     await call.PauseAsync(BackoffKind.Pd).ConfigureAwait(false);
                     break;
+                case { Header.Error: { Type: ErrorType.InvalidValue or ErrorType.EntryNotFound } error }:
+                    throw call.Refused(error.Message);
                 case var failed:
                     throw call.Refused($"PD answered {failed.Header.Error.Type}: {failed.Header.Error.Message}");
             }

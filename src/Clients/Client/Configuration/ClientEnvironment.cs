@@ -83,7 +83,7 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
                 $"{operation} failed: {text}. The endpoints now belong to another cluster, so this client's data is "
                     + "not there: if that is intended, create a new client or restart the application"
             );
-        return new ServerErrorException($"{operation} failed: {text}") { ClosedBy = closedBy };
+        return new ServerErrorException($"{operation} failed: {text}") { ClosedBy = closedBy, Reason = text };
     }
 
     public override Exception Invalid(CallDescription operation, string text) =>
