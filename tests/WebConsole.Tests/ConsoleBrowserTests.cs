@@ -206,6 +206,26 @@ public sealed class ConsoleBrowserTests
     }
 
     [ProgramFact(Browser.Program)]
+    public async Task Operator_learns_of_a_stopped_node_despite_a_selection_and_is_warned_against_a_restart()
+    {
+        await using var playground = await StartAsync("");
+        var nodes = (await playground.Client.Admin.Monitoring.GetReportAsync()).Nodes;
+        await using var browser = await Browser.OpenAsync(playground.Management);
+        var verdict = browser.Page.Locator("#verdict");
+        await Expect(verdict).ToHaveTextAsync("The cluster is healthy");
+        await browser.Page.Locator("h1").SelectTextAsync();
+        await Expect(browser.Page.Locator("#offline")).ToContainTextAsync("Updates wait while text is selected");
+
+        await playground.TypeAsync("stop 3");
+        await Expect(verdict).ToHaveTextAsync("The cluster needs attention");
+
+        await browser.GoToAsync("Stores");
+        await browser.Link($"Drain store {nodes[1].StoreId}").ClickAsync();
+        await Expect(browser.Page.GetByRole(AriaRole.Dialog))
+            .ToContainTextAsync($"{nodes[1].Address} is not safe to stop now");
+    }
+
+    [ProgramFact(Browser.Program)]
     public async Task Operator_splits_a_region_moves_its_leader_and_changes_a_key()
     {
         await using var playground = await StartAsync("--set tikv.management.data=write");

@@ -20,10 +20,14 @@ internal static class KeyActions
             new ConsoleAction(
                 $"Write a {Describe(key)}",
                 [
-                    $"The key {Format.Preview(key.Key)} gets a value of {Format.Count(value.Length, "byte")}: "
-                        + $"{Format.Preview(value)}",
+                    $"The key {Format.Preview(key.Key)} gets "
+                        + (
+                            value.Length == 0
+                                ? "an empty value."
+                                : $"a value of {Format.Count(value.Length, "byte")}: {Format.Preview(value)}"
+                        ),
                     key.Kind == KeyKind.Raw
-                        ? "Its present value and its TTL are lost."
+                        ? "If it has a value, that value and its TTL are lost."
                         : "The write is a transaction of its own.",
                 ],
                 async () =>

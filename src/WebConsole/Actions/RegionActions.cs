@@ -56,7 +56,7 @@ internal static class RegionActions
         return new ConsoleAction(
             $"Split region {region.Id}",
             [
-                $"The region becomes two. The second begins at {consoleRequest.Keys.Label(regionKey)}. "
+                $"The region becomes two. The second begins at {consoleRequest.Keys.Label(regionKey, region.StartKey)}. "
                     + "No data moves.",
                 "PD may merge small regions again later.",
             ],

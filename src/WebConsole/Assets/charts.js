@@ -50,7 +50,16 @@ function lineOptions(data) {
       axisLabel: { ...text, formatter: format, showMaxLabel: data.unit !== 'bytes' },
       splitLine: { lineStyle: { color: style('--line') } },
     },
-    series: data.series.map(series => ({ ...series, id: series.name, type: 'line', showSymbol: false, lineStyle: { width: 1.6 } })),
+    series: data.series.map(series => ({
+      ...series,
+      id: series.name,
+      type: 'line',
+      lineStyle: { width: 1.6 },
+      // Under light traffic, a latency may have no neighbor to which a line could lead. It is drawn as a dot.
+      symbol: 'circle',
+      showAllSymbol: true,
+      symbolSize: (_, { dataIndex: i }) => ((series.data[i - 1]?.[1] ?? series.data[i + 1]?.[1] ?? null) === null ? 5 : 0),
+    })),
   };
 }
 

@@ -89,7 +89,17 @@ function setStale(reason) {
   document.body.classList.toggle('stale', !notice.hidden);
 }
 
-async function refresh() {
+// Returns why the page must stay as it is, or null. An update would take a selection away while the user copies it,
+// but a change of the cluster's health matters more.
+function reasonToHold(page) {
+  const healthOf = source => source.querySelector('#health a')?.textContent;
+  if (document.getElementById('pause').ariaPressed === 'true')
+    return 'Updates are paused.';
+  return !getSelection().isCollapsed && healthOf(page) === healthOf(document) ? 'Updates wait while text is selected.' : null;
+}
+
+// A page that is held is still read, which keeps its watch running.
+async function refresh({ mayHold }) {
   const silent = 'This node does not respond. Every other node serves the console, too.';
   // A frozen node neither answers nor refuses.
   const timeout = setTimeout(() => setStale(silent), STALE_AFTER_MS);
@@ -97,6 +107,9 @@ async function refresh() {
     const { ok, page } = await fetchPage(location.href, { headers: { 'X-Refresh': '1' } });
     if (!ok)
       throw new Error(page.querySelector('#page [role=alert]').textContent);
+    const held = mayHold ? reasonToHold(page) : null;
+    if (held)
+      return setStale(Date.now() - updatedAt > STALE_AFTER_MS ? held : null);
     // After an error page or an upgrade, the page needs other scripts.
     if (page.head.innerHTML !== document.head.innerHTML)
       return location.reload();
@@ -115,10 +128,8 @@ async function refresh() {
 async function refreshForEver() {
   for (let seconds; (seconds = Number(document.getElementById('page').dataset.refresh)) > 0;) {
     await new Promise(resolve => setTimeout(resolve, seconds * 1000));
-    const isPaused = document.getElementById('pause').ariaPressed === 'true';
-    // A refresh would take a selection away while the user copies it.
-    if (!isPaused && !document.hidden && getSelection().isCollapsed)
-      await refresh();
+    if (!document.hidden)
+      await refresh({ mayHold: true });
   }
 }
 
@@ -137,7 +148,7 @@ async function showInDialog(url, method) {
     dialog.showModal();
   dialog.querySelector('[data-close]')?.focus();
   if (method === 'POST')
-    await refresh();
+    await refresh({ mayHold: false });
 }
 
 document.addEventListener('click', event => {

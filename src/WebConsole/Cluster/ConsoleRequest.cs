@@ -86,7 +86,7 @@ public sealed class ConsoleRequest : IAsyncDisposable
     }
 
     /// <inheritdoc cref="ConsoleWatches.Read"/>
-    internal ConsoleWatchState Watch(UserKey prefix) => _cache.Views.Read(prefix, ClientOptions);
+    internal ConsoleWatchState Watch(UserKey prefix) => _cache.Views.Read(prefix, ClientOptions, IsRefresh);
 
     /// <summary>Reads <see cref="Report"/>, and brings <see cref="Keys"/> up to date if PD responds.</summary>
     /// <exception cref="TikvException">This node does not respond.</exception>

@@ -11,13 +11,18 @@ internal sealed record KeyChangePreview(long Millis, ChangeKind Kind, byte[] Key
 
 /// <summary>The state of a live view. Immutable.</summary>
 /// <param name="Latest">The newest change comes first.</param>
+/// <param name="BeganMillis">Since when no change is missing, in Unix time; null while the watch starts.</param>
 internal sealed record ConsoleWatchState(
     IReadOnlyList<KeyChangePreview> Latest,
     long Count,
-    bool HasBegun,
+    long? BeganMillis,
     string? WaitingFor,
     string? Error
-);
+)
+{
+    /// <summary>Whether an open page has lost an earlier watch, and may have missed changes.</summary>
+    public bool HasGap { get; init; }
+}
 
 /// <summary>
 /// Runs the watches that browsers look at. A watch ends when no browser has asked for it for a while. Thread-safe.
@@ -35,25 +40,21 @@ internal sealed class ConsoleWatches
     /// <summary>
     /// Returns what the watch of a prefix has seen, and starts it if necessary. An error is returned once.
     /// </summary>
+    /// <param name="isRefresh">Whether the page is already open. It then keeps the changes that it has shown.</param>
     /// <exception cref="HttpErrorException">There are too many watches.</exception>
-    public ConsoleWatchState Read(UserKey prefix, TikvClientOptions options)
+    public ConsoleWatchState Read(UserKey prefix, TikvClientOptions options, bool isRefresh)
     {
         lock (_views)
         {
-            foreach (var (url, idle) in _views)
+            if (!_views.TryGetValue(prefix.Url, out var view) || view.HasEnded)
             {
-                if (idle.End.IsCancellationRequested)
-                    _views.Remove(url);
-            }
-
-            if (!_views.TryGetValue(prefix.Url, out var view))
-            {
-                if (_views.Count == MaxViews)
-                    throw new HttpErrorException(
-                        $"This node's console already runs {MaxViews} watches.",
-                        StatusCodes.Status429TooManyRequests
-                    );
-                _views[prefix.Url] = view = new View();
+                var earlier = isRefresh ? view?.State : null;
+                _views.Remove(prefix.Url);
+                MakeRoom();
+                view = new View(
+                    new(earlier?.Latest ?? [], earlier?.Count ?? 0, null, null, null) { HasGap = isRefresh }
+                );
+                _views[prefix.Url] = view;
                 _ = Task.Run(() => view.RunAsync(prefix, options with { Keyspace = prefix.Keyspace }));
             }
 
@@ -62,11 +63,26 @@ internal sealed class ConsoleWatches
         }
     }
 
-    private sealed class View
+    /// <summary>A view that has ended is kept until its place is needed.</summary>
+    private void MakeRoom()
+    {
+        if (_views.Count < MaxViews)
+            return;
+        var ended = _views.FirstOrDefault(view => view.Value.HasEnded).Key
+            ?? throw new HttpErrorException(
+                $"This node's console already runs {MaxViews} watches.",
+                StatusCodes.Status429TooManyRequests
+            );
+        _views.Remove(ended);
+    }
+
+    private sealed class View(ConsoleWatchState initial)
     {
         public CancellationTokenSource End { get; } = new();
 
-        public ConsoleWatchState State { get; private set; } = new([], 0, HasBegun: false, null, null);
+        public bool HasEnded => End.IsCancellationRequested;
+
+        public ConsoleWatchState State { get; private set; } = initial;
 
         public async Task RunAsync(UserKey prefix, TikvClientOptions options)
         {
@@ -86,7 +102,7 @@ internal sealed class ConsoleWatches
                         update.Kind != UpdateKind.Changes
                             ? State with
                             {
-                                HasBegun = true,
+                                BeganMillis = State.BeganMillis ?? DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(),
                                 WaitingFor = update.WaitingFor,
                             }
                             : State with

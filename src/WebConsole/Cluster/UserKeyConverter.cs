@@ -101,19 +101,20 @@ internal sealed class UserKeyConverter(APIVersion mode, KeyKind kind, IReadOnlyL
         var first = OfRegionKey(start);
         var after = OfRegionKey(end);
         if (first.IsInKeyspace && (after.Place == first.Place || IsEndOfKeyspace(start, end, after)))
-            return (first.Place, Bound(first, "(first)"), Bound(after, "(last)"));
-        return ("", start.IsEmpty ? "(first)" : Label(start), end.IsEmpty ? "(last)" : Label(end));
+            return (first.Place, Bound(first, after, "(first)"), Bound(after, first, "(last)"));
+        return ("", start.IsEmpty ? "(first)" : Label(start, end), end.IsEmpty ? "(last)" : Label(end, start));
 
-        static string Bound(UserKey key, string unbounded) =>
-            key.Key.Length == 0 ? unbounded : Format.Preview(key.Key, 48);
+        static string Bound(UserKey key, UserKey other, string unbounded) =>
+            key.Key.Length == 0 ? unbounded : Format.Distinguish(key.Key, other.Key);
     }
 
     /// <summary>Describes a region key, with its place.</summary>
-    public string Label(ByteString regionKey)
+    /// <param name="neighbor">The region key from which the description must differ.</param>
+    public string Label(ByteString regionKey, ByteString neighbor)
     {
         var key = OfRegionKey(regionKey);
         if (!key.IsInKeyspace || key.Key.Length > 0)
-            return Format.Preview(key.Key, 48) + (key.IsInKeyspace ? $" ({key.Place})" : "");
+            return Format.Distinguish(key.Key, OfRegionKey(neighbor).Key) + (key.IsInKeyspace ? $" ({key.Place})" : "");
         // The last keyspace ends where the next one would begin.
         var before =
             uint.TryParse(key.Keyspace, CultureInfo.InvariantCulture, out var id)

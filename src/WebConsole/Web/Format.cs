@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 
@@ -58,6 +59,21 @@ internal static class Format
         var text = bytes.Length <= limit ? TupleText.FormatAnyKey(bytes) : $"{KeyText.Escape(bytes[..limit])}…";
         text = text.StartsWith(' ') ? $@"\x20{text[1..]}" : text;
         return text.EndsWith(' ') ? $@"{text[..^1]}\x20" : text;
+    }
+
+    /// <summary>Shortens a long key, but keeps the part in which it first differs from another one.</summary>
+    public static string Distinguish(byte[] key, byte[] other)
+    {
+        const int HeadLength = 16;
+        const int PartLength = 40;
+        Rune[] text = [.. Preview(key, int.MaxValue).EnumerateRunes()];
+        var common = text.AsSpan().CommonPrefixLength([.. Preview(other, int.MaxValue).EnumerateRunes()]);
+        var end = Math.Min(text.Length, Math.Max(HeadLength + PartLength, common + (PartLength / 2)));
+        var shown =
+            end <= HeadLength + PartLength ? Part(0, end) : $"{Part(0, HeadLength)}…{Part(end - PartLength, end)}";
+        return end < text.Length ? $"{shown}…" : shown;
+
+        string Part(int from, int to) => string.Concat(text.Take(from..to));
     }
 
     private static string Invariant(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
