@@ -137,17 +137,7 @@ public sealed class RecordedTableTests : TableTestBase
 
     private static DateTime Day(int number) => new(2020, 1, number, 12, 0, 0, DateTimeKind.Utc);
 
-    private async Task LoadAsync(string commit)
-    {
-        // The recording has timestamps of the first seconds.
-        await Task.Delay(TimeSpan.FromMinutes(1), Time);
-        var lines = File.ReadAllLines(Path.Combine(Checkout.Root, $"tests/Client.Tests/Tables/Recorded/{commit}.txt"));
-        await Client.RunAsync(async transaction =>
-        {
-            foreach (var hex in lines.Select(line => $"{line} ".Split(' ')))
-                await transaction.PutAsync(Convert.FromHexString(hex[0]), Convert.FromHexString(hex[1]));
-        });
-    }
+    private Task LoadAsync(string commit) => LoadRecordingAsync($"tests/Client.Tests/Tables/Recorded/{commit}.txt");
 
     private async Task CheckReadsAsync()
     {

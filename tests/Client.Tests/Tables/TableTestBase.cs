@@ -22,6 +22,19 @@ public abstract class TableTestBase
         where T : class
         where TKey : notnull => Client.RunAsync(transaction => table.BatchPutAsync(transaction, records));
 
+    /// <summary>Stores the pairs of a file in the repository, which has one a line in hex.</summary>
+    private protected async Task LoadRecordingAsync(string file)
+    {
+        // The recording has timestamps of the first seconds.
+        await Task.Delay(TimeSpan.FromMinutes(1), Time);
+        var lines = File.ReadAllLines(Path.Combine(Checkout.Root, file));
+        await Client.RunAsync(async transaction =>
+        {
+            foreach (var hex in lines.Select(line => $"{line} ".Split(' ')))
+                await transaction.PutAsync(Convert.FromHexString(hex[0]), Convert.FromHexString(hex[1]));
+        });
+    }
+
     /// <summary>Counts the keys of all tables, except the samples of their indexes.</summary>
     private protected async Task<int> CountKeysAsync() =>
         await Client
