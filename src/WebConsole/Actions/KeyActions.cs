@@ -28,7 +28,7 @@ internal static class KeyActions
                         ),
                     key.Kind == KeyKind.Raw
                         ? "If it has a value, that value and its TTL are lost."
-                        : "The write is a transaction of its own.",
+                        : "If it has a value, that value is replaced. The write is a transaction of its own.",
                 ],
                 async () =>
                 {

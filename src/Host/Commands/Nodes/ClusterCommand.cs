@@ -97,7 +97,7 @@ internal static class ClusterCommand
         var command = new Command(
             "safe-to-stop",
             "Check that all regions and PD keep a majority if a node stops now\n\n"
-                + "The exit status is 1 if they don't.\n\n"
+                + "The exit status is 1 if they don't, and 3 if the node is not a member, as after its stop or failure.\n\n"
                 + "Example: tkv ctl cluster safe-to-stop 127.0.0.1:2553"
         )
         {
@@ -250,6 +250,12 @@ internal static class ClusterCommand
     public static async Task<string> FindAsync(AdminApi client, string given, CancellationToken cancellation)
     {
         var state = await client.Nodes.ListAsync(cancellation);
+        if (state.Members.Count == 0)
+            throw new CommandException(
+                ExitCode.Failed,
+                $"the node that responded, {state.Self.Address}, has yet to join the cluster; "
+                    + "try again, or name another one with --endpoint"
+            );
         return await HostNameMatcher.RequireAsync(given, state.Members.Select(m => m.Address), "member", cancellation);
     }
 
