@@ -49,8 +49,19 @@ internal sealed class ChangeObserver(IDataEngine engine, long maxBytes, RecentCo
 
     public void Unwatch(ulong regionId) => _watched.TryRemove(regionId, out _);
 
-    public void Publish(Region region, ulong after, ulong appliedIndex, IReadOnlyList<RaftCmdRequest> commands)
+    public void Register(Region region, ulong appliedIndex) => recent.Register(region, appliedIndex);
+
+    public void Unregister(ulong regionId) => recent.Unregister(regionId);
+
+    public void Publish(
+        Region region,
+        ulong after,
+        ulong appliedIndex,
+        ulong newestTs,
+        IReadOnlyList<RaftCmdRequest> commands
+    )
     {
+        recent.Add(region, appliedIndex, newestTs, commands);
         if (!IsWatched(region.Id))
             return;
         // The rows of an import may still be discarded. Watchers find them when they catch up after its end.

@@ -34,7 +34,7 @@ internal sealed class RecentCommits(long maxBytes, MonotonicClock clock)
     /// <summary>The highest timestamp of the keys that were evicted.</summary>
     private ulong _evictedTs;
 
-    /// <summary>Starts anew for a replica that was opened, or has installed a snapshot.</summary>
+    /// <summary>Forgets what is known of the region's earlier writes.</summary>
     public void Register(Region region, ulong appliedIndex)
     {
         lock (_gate)

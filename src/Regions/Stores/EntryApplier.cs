@@ -79,7 +79,7 @@ internal sealed class EntryApplier<TPeer>(
     {
         applier.Unpublished = [];
         _regions[applier.Region.Id] = new Region(peer, applier);
-        changes?.Recent.Register(applier.Region, applier.AppliedIndex);
+        changes?.Register(applier.Region, applier.AppliedIndex);
     }
 
     /// <summary>Writes what is pending for the region, then stops applying its entries.</summary>
@@ -87,7 +87,7 @@ internal sealed class EntryApplier<TPeer>(
     {
         if (_regions.Remove(regionId, out var region))
             WriteBatchOf(region);
-        changes?.Recent.Unregister(regionId);
+        changes?.Unregister(regionId);
     }
 
     /// <param name="isAwaited">
@@ -263,8 +263,13 @@ internal sealed class EntryApplier<TPeer>(
                 if (region.HasFailed)
                     continue;
                 var applier = region.Applier;
-                changes?.Recent.Add(applier.Region, applier.AppliedIndex, applier.NewestTs, applier.Unpublished!);
-                changes?.Publish(applier.Region, region.WrittenIndex, applier.AppliedIndex, applier.Unpublished!);
+                changes?.Publish(
+                    applier.Region,
+                    region.WrittenIndex,
+                    applier.AppliedIndex,
+                    applier.NewestTs,
+                    applier.Unpublished!
+                );
                 applier.Unpublished!.Clear();
                 region.WrittenIndex = applier.AppliedIndex;
                 // Pin the rows before the peer is told, because it may then have files ingested.

@@ -143,7 +143,14 @@ public sealed class FeedSharingTests : IFeedHost, IDisposable
         var deletion = new WriteRecord { Kind = WriteKind.Delete, StartTs = 19 };
         for (var i = 0; i < keys; i++)
             writes.PutWrite(RegionKeys.FromTxnKey(ByteString.CopyFromUtf8($"{i}")), commitTs: 20, deletion);
-        _changes.Publish(region, after: 5, appliedIndex: 6, [new RaftCmdRequest { Requests = { writes.Mutations } }]);
+        _changes.Register(region, appliedIndex: 5);
+        _changes.Publish(
+            region,
+            after: 5,
+            appliedIndex: 6,
+            newestTs: 0,
+            [new RaftCmdRequest { Requests = { writes.Mutations } }]
+        );
     }
 
     private void Drain(params Client[] clients)
