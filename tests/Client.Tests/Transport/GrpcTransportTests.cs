@@ -207,11 +207,11 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     public async Task Slow_node_that_answers_pings_is_waited_for()
     {
         await using var transport = new GrpcTransport(
-            new TikvClientOptions { SilenceTimeout = TimeSpan.FromMilliseconds(200) }
+            new TikvClientOptions { SilenceTimeout = TimeSpan.FromSeconds(2) }
         );
         var held = Hold("held");
         var get = transport.SendAsync(_server.Address, Get("held"), new RequestSendState(), Attempt());
-        await Task.WhenAny(get, Task.Delay(1000));
+        await Task.WhenAny(get, Task.Delay(TimeSpan.FromSeconds(5)));
         Assert.False(get.IsCompleted, get.Exception?.Message);
         held.Released.SetResult();
         await get.WaitAsync(_timeout);

@@ -72,7 +72,7 @@ public sealed class ActorWatchTests(SharedPlayground cluster)
         var printed = new StringWriter();
         var console = TextWriter.Synchronized(printed);
         var example = WatchExamples.RunAsync(client, console, stop.Token);
-        await PageShowsAsync("since the watch began");
+        await PageShowsAsync("key has changed since");
 
         await client.Transactions.RunAsync(transaction => transaction.PutAsync("setting:z", "<blue>"));
 
