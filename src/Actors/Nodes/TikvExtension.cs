@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Akka;
 using Akka.Actor;
 using Akka.Event;
@@ -336,11 +337,17 @@ internal sealed class TikvExtension : IExtension
         var timeout = Settings.HandOverTimeout;
         if (!TransfersLeaders || timeout == TimeSpan.Zero || Parts is not { } parts)
             return Done.Instance;
+        var began = Stopwatch.GetTimestamp();
         await Task.WhenAll(
                 HandOverAsync("store", Store?.Actor),
                 HandOverAsync("member of the meta group", parts.Member?.Actor)
             )
             .ConfigureAwait(false);
+
+        // PD may move next. The calls that the transfers have delayed need about as long again, and must not wait twice.
+        var elapsed = Stopwatch.GetElapsedTime(began);
+        if (parts.Member is not null && elapsed < timeout)
+            await Task.Delay(elapsed).ConfigureAwait(false);
         return Done.Instance;
 
         async Task HandOverAsync(string what, IActorRef? leads)
