@@ -7,6 +7,7 @@ using Akka.Event;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Nodes;
+using TiKvActors.Node.Lifecycle;
 using AkkaLevel = Akka.Event.LogLevel;
 using LogLevel = Microsoft.Extensions.Logging.LogLevel;
 
@@ -47,9 +48,9 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
             level = "INFO";
         else
             level = "WARNING";
-        return ConfigurationFactory.ParseString(
-            $"akka {{ loglevel = {level}, loggers = [\"{typeof(NodeLogger).AssemblyQualifiedName}\"] }}"
-        );
+        return ConfigurationFactory
+            .ParseString($"akka {{ loglevel = {level}, loggers = [\"{typeof(NodeLogger).AssemblyQualifiedName}\"] }}")
+            .WithFallback(StandardErrorLogger.AkkaConfig);
     }
 
     /// <summary>
