@@ -21,6 +21,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-dotnet@v4
         with:
-          dotnet-version: 10.0.x
+          dotnet-version: 11.0.x
       - run: dotnet list src/Actors package
       - run: sudo --preserve-env env "PATH=$PATH" ./tkv test --full actors akka faults host hosting

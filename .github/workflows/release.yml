@@ -20,10 +20,10 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-dotnet@v4
         with:
-          dotnet-version: 10.0.x
+          dotnet-version: 11.0.x
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       # ./tkv test downloads the programs that tests need with apt-get and micromamba.
       - uses: mamba-org/setup-micromamba@v2
       - name: Check that the tag names the version
@@ -49,7 +49,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-dotnet@v4
         with:
-          dotnet-version: 10.0.x
+          dotnet-version: 11.0.x
       # Without an earlier tag, the previous release is the commit of 1.0.0-rc.1.
       - name: Upgrade a cluster from the previous release
         run: |
@@ -72,7 +72,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-dotnet@v4
         with:
-          dotnet-version: 10.0.x
+          dotnet-version: 11.0.x
       - uses: docker/setup-buildx-action@v3
 
       - name: Write the packages, the archives and the chart

@@ -23,10 +23,10 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-dotnet@v4
         with:
-          dotnet-version: 10.0.x
+          dotnet-version: 11.0.x
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
 
       # The tests run as root, because those with network namespaces and small disks are skipped otherwise. sudo would reset PATH.
       - name: Run the default tier
@@ -51,7 +51,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-dotnet@v4
         with:
-          dotnet-version: 10.0.x
+          dotnet-version: 11.0.x
       - run: dotnet test
 
   docs:
@@ -63,7 +63,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-dotnet@v4
         with:
-          dotnet-version: 10.0.x
+          dotnet-version: 11.0.x
       - run: ./tkv docs
       - uses: actions/upload-artifact@v4
         with:

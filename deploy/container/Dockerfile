@@ -2,7 +2,7 @@
 #
 #   docker build --file deploy/container/Dockerfile --tag tikvactors:dev .
 
-FROM --platform=$BUILDPLATFORM mcr.microsoft.com/dotnet/sdk:10.0-noble AS build
+FROM --platform=$BUILDPLATFORM mcr.microsoft.com/dotnet/sdk:11.0 AS build
 ARG TARGETARCH
 WORKDIR /source
 COPY . .
@@ -11,7 +11,7 @@ RUN dotnet publish src/Host --configuration Release --output /opt/tkv -p:RunAnal
     && mkdir /volume
 
 # This stage runs no command, so an image for another processor needs no emulator.
-FROM mcr.microsoft.com/dotnet/runtime-deps:10.0-noble
+FROM mcr.microsoft.com/dotnet/runtime-deps:11.0
 LABEL org.opencontainers.image.title="TiKvActors" org.opencontainers.image.licenses="Apache-2.0"
 COPY --from=build /opt/tkv /opt/tkv
 # A new volume of Docker gets the owner of this directory.

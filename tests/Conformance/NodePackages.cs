@@ -21,7 +21,7 @@ internal static class NodePackages
         try
         {
             if (!IsRecent(Programs.Run(["node", "--version"])))
-                return "the foreign client of gRPC needs Node.js 20 or later";
+                return "the foreign client of gRPC needs Node.js 26 or later";
             Programs.Run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"], Directory);
         }
         catch (InvalidOperationException e)
@@ -30,7 +30,7 @@ internal static class NodePackages
         }
         catch (System.ComponentModel.Win32Exception)
         {
-            return "the foreign client of gRPC needs Node.js 20 or later, with npm";
+            return "the foreign client of gRPC needs Node.js 26 or later, with npm";
         }
 
         File.WriteAllText(installed, wanted);
@@ -38,7 +38,7 @@ internal static class NodePackages
     }
 
     private static bool IsRecent(string version) =>
-        int.TryParse(version.TrimStart('v').Split('.')[0], out var major) && major >= 20;
+        int.TryParse(version.TrimStart('v').Split('.')[0], out var major) && major >= 26;
 }
 
 /// <summary>A test that needs Node.js and its packages.</summary>

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.IO.Compression;
 using System.Net;
-using System.Net.Http.Json;
 using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.RegularExpressions;
@@ -210,7 +209,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     {
         await feed.RunAsync(
             "dotnet new web -o sessions --no-restore && cd sessions && mkdir a b "
-                + "&& dotnet add package Microsoft.Extensions.Caching.Hybrid --version 10.10.0 --no-restore "
+                + "&& dotnet add package Microsoft.Extensions.Caching.Hybrid --version 11.0.1 --no-restore "
                 + "&& dotnet add package TiKvActors.Client --prerelease"
         );
         var snippet = Examples.Page.Read("docs/coding/cache.md").Blocks.First().Code.Split("\n\n");
@@ -510,7 +509,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
                     "</Project>",
                     """
                     <PropertyGroup>
-                      <TargetFramework>net10.0</TargetFramework><ImplicitUsings>enable</ImplicitUsings><Nullable>enable</Nullable>
+                      <TargetFramework>net11.0</TargetFramework><ImplicitUsings>enable</ImplicitUsings><Nullable>enable</Nullable>
                       <RollForward>Major</RollForward>
                     </PropertyGroup></Project>
                     """

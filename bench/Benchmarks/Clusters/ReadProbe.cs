@@ -83,7 +83,7 @@ internal sealed class ReadProbe : IDisposable
             // Reading the console blocks its thread.
             var end = Task.Run(Console.ReadLine, cancellation);
             var result = await ReadUntilAsync(client, end, cancellation);
-            await Console.Out.WriteLineAsync(JsonSerializer.Serialize(result));
+            await Console.Out.WriteLineAsync(JsonSerializer.Serialize(result), cancellation);
         }
     }
 

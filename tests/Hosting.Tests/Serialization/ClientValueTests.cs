@@ -1,5 +1,4 @@
 using System.Collections;
-using System.Net.Http.Json;
 using System.Text.Json;
 using Akka.Actor;
 using Akka.Serialization;

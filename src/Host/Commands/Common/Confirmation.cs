@@ -24,7 +24,7 @@ internal static class Confirmation
                 ExitCode.BadUsage,
                 "not confirmed: nothing was changed. Without a terminal the command cannot ask, so add --yes"
             );
-        await Console.Error.WriteAsync($"{request} Type yes to continue: ");
+        await Console.Error.WriteAsync($"{request} Type yes to continue: ", cancellation);
         if ((await Console.In.NextLineAsync(cancellation))?.Trim() != "yes")
             throw new CommandException(ExitCode.Failed, "not confirmed: this step was not begun");
     }
