@@ -39,7 +39,7 @@ public class DependencyTests
     [InlineData("Actors", "ActorProtocol Cluster Placement Raft Regions Storage", "Akka DotNetty")]
     [InlineData("Client", "", "Cronos DistributedLock Grpc.Core.Api Grpc.Net.Client")]
     [InlineData("Akka", "ActorProtocol Client", "Akka")]
-    [InlineData("Backup", "Client", "AWSSDK Azure ZstdSharp")]
+    [InlineData("Backup", "Client", "AWSSDK Azure")]
     [InlineData("WebConsole", "Client Cluster Regions", "")]
     [InlineData("Node", "ActorProtocol Actors Backup Client Cluster Placement Regions Storage WebConsole", "Akka Grpc")]
     [InlineData("Hosting", "Actors Akka Client Cluster Node Storage", "Akka Hyperion")]

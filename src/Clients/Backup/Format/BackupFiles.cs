@@ -1,12 +1,12 @@
 using System.Buffers;
 using System.Collections.Concurrent;
+using System.IO.Compression;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.RegularExpressions;
 using Google.Protobuf;
 using TiKvActors.Backup.Locations;
 using TiKvActors.Protocol.Rows;
-using ZstdSharp;
 
 namespace TiKvActors.Backup.Format;
 
@@ -277,10 +277,10 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     {
         // Compression moves to the thread pool, because the caller may run on a socket's I/O thread.
         await Task.Yield();
-        var buffer = ArrayPool<byte>.Shared.Rent(Compressor.GetCompressBound(rows.Length));
-        ReadOnlyMemory<byte> stored;
-        using (var compressor = new Compressor(level: 1))
-            stored = buffer.AsMemory(0, compressor.Wrap(rows.Span, buffer.AsSpan()));
+        var buffer = ArrayPool<byte>.Shared.Rent((int)ZstandardEncoder.GetMaxCompressedLength(rows.Length));
+        if (!ZstandardEncoder.TryCompress(rows.Span, buffer, out var length, quality: 1, windowLog2: 20))
+            throw new InvalidOperationException($"the rows of {file} could not be compressed");
+        ReadOnlyMemory<byte> stored = buffer.AsMemory(0, length);
         if (key is not null)
             stored = key.Encrypt(stored.Span, associated: Encoding.ASCII.GetBytes(file));
         var hash = ByteString.CopyFrom(SHA256.HashData(stored.Span));
@@ -301,16 +301,17 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         try
         {
             var compressed = key?.Decrypt(stored, associated: Encoding.ASCII.GetBytes(file.Name)) ?? stored;
-            var buffer = GC.AllocateUninitializedArray<byte>(
-                (int)Math.Min(Decompressor.GetDecompressedSize(compressed), MaxFileBytes)
-            );
-            using var decompressor = new Decompressor();
-            var rows = buffer.AsMemory(0, decompressor.Unwrap(compressed.AsSpan(), buffer.AsSpan()));
+            if (!ZstandardDecoder.TryGetMaxDecompressedLength(compressed, out var maxLength))
+                throw Damaged(file.Name, "it is no Zstandard frame");
+            var buffer = GC.AllocateUninitializedArray<byte>((int)Math.Min(maxLength, MaxFileBytes));
+            if (!ZstandardDecoder.TryDecompress(compressed, buffer, out var length))
+                throw Damaged(file.Name, "it can't be decompressed");
+            var rows = buffer.AsMemory(0, length);
             return RowsChecksum.Of(rows.Span) == file.Rows
                 ? rows
                 : throw Damaged(file.Name, "its rows are not those that were read");
         }
-        catch (Exception e) when (e is CryptographicException or ZstdException or InvalidDataException)
+        catch (Exception e) when (e is CryptographicException or InvalidDataException)
         {
             throw Damaged(file.Name, e.Message);
         }
