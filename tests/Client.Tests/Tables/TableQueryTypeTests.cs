@@ -44,8 +44,15 @@ public sealed class TableQueryTypeTests : TableTestBase
             Assert.Equal(amounts, await FindAsync(index, TupleRange.All));
             Assert.Equal([1m], await FindAsync(index, new(1.00m)));
             Assert.Equal([9.99m], await FindAsync(index, new() { From = 9.99, Before = 10 }));
+            Assert.Equal([9.99m], await FindAsync(index, new(9.99f)));
+            foreach (var inexact in new[] { 1e-40, 1e40, double.NaN })
+                await Assert.ThrowsAsync<InvalidRequestException>(() => FindAsync(index, new(inexact)));
             Assert.Equal(amounts, amounts.Select(amount => new TupleKey(amount).Get<decimal>(0)));
         });
+
+    [Fact]
+    public void Decimal_finds_the_double_with_the_same_digits() =>
+        Time.Run(async () => Assert.Equal([9.99], await FindAsync(await IndexAsync([0.1, 9.99]), new(9.99m))));
 
     [Fact]
     public void Descending_element_reverses_the_order_but_not_the_bounds() =>

@@ -94,6 +94,16 @@ internal sealed class ElementType
     private static bool IsNumber(Type type) =>
         Type.GetTypeCode(type) is >= TypeCode.SByte and <= TypeCode.Decimal && !type.IsEnum;
 
+    /// <summary>The double 9.99 stands for the decimal 9.99, although its exact value has many more digits.</summary>
+    private static object? ChangeType(object number, Type type)
+    {
+        var culture = CultureInfo.InvariantCulture;
+        if (number is not (float or double) || type != typeof(decimal))
+            return System.Convert.ChangeType(number, type, culture);
+        var digits = System.Convert.ToString(number, culture);
+        return decimal.TryParse(digits, NumberStyles.Float, culture, out var parsed) ? parsed : null;
+    }
+
     private object? TryConvert(object value)
     {
         var type = value.GetType();
@@ -105,9 +115,7 @@ internal sealed class ElementType
             return null;
         try
         {
-            var number = System.Convert.ChangeType(value, _type, CultureInfo.InvariantCulture);
-            var isExact = value.Equals(System.Convert.ChangeType(number, type, CultureInfo.InvariantCulture));
-            return isExact ? number : null;
+            return ChangeType(value, _type) is { } number && value.Equals(ChangeType(number, type)) ? number : null;
         }
         catch (OverflowException)
         {
