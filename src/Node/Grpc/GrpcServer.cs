@@ -68,7 +68,9 @@ internal sealed class GrpcServer : IAsyncDisposable
             .Logging.AddProvider(new WebErrorLogger(report))
             .SetMinimumLevel(LogLevel.Error)
             // A health check that fails only says that the node doesn't serve yet: that is not an error.
-            .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None);
+            .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None)
+            // With this category on, each request gets an activity, which throws for a malformed host name.
+            .AddFilter("Microsoft.AspNetCore.Hosting.Diagnostics", LogLevel.None);
         builder.WebHost.ConfigureKestrel(kestrel => Limit(kestrel.Limits, settings));
         ListenOptions? endpoint = null;
         var configure = settings.Tls is { } tls ? WebServer.WithTls(tls, settings.Access) : Cleartext(builder);
