@@ -46,7 +46,7 @@ public sealed class NodeTests
     {
         var authority = CertificateAuthority.Create("Conformance");
         File.WriteAllText(directory.File("authority.pem"), authority.Pem);
-        var certificate = authority.Certificate("server", ["127.0.0.1"]);
+        var certificate = authority.Certificate("server", ["localhost"]);
         return authority.WritePem(certificate, directory.File("server"), directory.File("authority.pem"));
     }
 }

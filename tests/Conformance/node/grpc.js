@@ -230,11 +230,13 @@ test('a client that does not read slows its stream only', async () => {
 
 test('TLS with certificates on both sides', async () => {
   const [ca, certificate, key] = [settings.authority, settings.certificate, settings.key].map(file => fs.readFileSync(file));
-  const secure = new Echo(address(settings.secure), grpc.credentials.createSsl(ca, key, certificate));
+  // Node.js refuses an IP address as the server's name.
+  const named = { 'grpc.ssl_target_name_override': 'localhost' };
+  const secure = new Echo(address(settings.secure), grpc.credentials.createSsl(ca, key, certificate), named);
   for (const [kind, call] of Object.entries(every))
     assert.equal((await call(secure, {})).code, 0, kind);
   secure.close();
-  const stranger = new Echo(address(settings.secure), grpc.credentials.createSsl(ca));
+  const stranger = new Echo(address(settings.secure), grpc.credentials.createSsl(ca), named);
   assert.equal((await unary(stranger, {})).code, 14);
   stranger.close();
 });

@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using System.Xml.Linq;
 using Microsoft.Extensions.Logging;
 using Mono.Cecil;
 using Mono.Cecil.Cil;
@@ -34,7 +35,7 @@ internal static partial class LogEventsPage
                 code,
                 Level().Match(level).Groups[1].Value.ToLowerInvariant(),
                 ReferencePage.Prose(message.Groups["text"].Value).Replace("{", "`{").Replace("}", "}`"),
-                ReferencePage.Prose(RemarksOn(declaration.Method ?? literal.Method, project)),
+                ReferencePage.Prose(RemarksOn(declaration.Method ?? literal.Method, project) + RemarksInSource(code)),
             };
         page.AddTable(["code", "level", "message", "what to do"], rows.DistinctBy(row => string.Concat(row)));
         return page;
@@ -70,6 +71,18 @@ internal static partial class LogEventsPage
             from remarks in comment.Xml.Elements("remarks")
             select CompiledProject.TextOf(remarks)
         );
+
+    /// <summary>The logging generator replaces the comments of the methods that it implements.</summary>
+    private static string RemarksInSource(string code)
+    {
+        var source = File.ReadAllText(Path.Combine(Checkout.Root, "src/Node/LogMessages.cs")).Replace("///", "");
+        var remarks = Regex.Match(
+            source,
+            $@"(<remarks>(?:(?!<remarks>).)*?</remarks>)\s*\[LoggerMessage\(\s*{code[3..]},",
+            RegexOptions.Singleline
+        );
+        return remarks.Success ? CompiledProject.TextOf(XElement.Parse(remarks.Groups[1].Value)) : "";
+    }
 
     [GeneratedRegex(@"^(?<code>TKA\d{3}) (?<text>.+)")]
     private static partial Regex Message();
