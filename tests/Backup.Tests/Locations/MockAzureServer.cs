@@ -30,7 +30,8 @@ internal sealed class MockAzureServer : MockServer
     {
         using var upload = new MemoryStream();
         await context.Request.Body.CopyToAsync(upload);
-        context.Response.ContentType = "application/xml";
+        if (!HttpMethods.IsHead(context.Request.Method))
+            context.Response.ContentType = "application/xml";
         context.Response.Headers.ETag = "\"1\"";
         (int Status, byte[] Body) result;
         lock (_gate)

@@ -117,7 +117,9 @@ public sealed class RollingRestartTests(ITestOutputHelper print) : IDisposable
         var watch = Stopwatch.StartNew();
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
         await Task.WhenAll(
-            Enumerable.Range(0, Values).Select(key => client.Raw.PutAsync(new[] { (byte)key, (byte)1 }, new byte[1]))
+            Enumerable
+                .Range(0, Values)
+                .Select(key => client.Raw.PutUntilAcknowledgedAsync(new[] { (byte)key, (byte)1 }, new byte[1]))
         );
         print.WriteLine($"the writes took {watch.Elapsed.TotalSeconds:0.0} s");
         Assert.InRange(watch.Elapsed, TimeSpan.Zero, within);
