@@ -36,11 +36,14 @@ internal sealed class ClusterQuorums
             if (lostStores.Contains(id))
                 return VoterCondition.Lost;
             // The voter sets can be a little older than the list of stores.
-            if (set.LaggingStoreIds.Contains(id) || !addresses.TryGetValue(id, out var address))
+            if (!addresses.TryGetValue(id, out var address))
                 return VoterCondition.Lagging;
+            var isFull = ResourceChecks.HasFullDisk(nodes[address]);
+            if (set.LaggingStoreIds.Contains(id))
+                return isFull ? VoterCondition.Stuck : VoterCondition.Lagging;
             if (IsTooSlow(nodes[address]))
                 return VoterCondition.Degraded;
-            return ResourceChecks.HasFullDisk(nodes[address]) ? VoterCondition.Full : VoterCondition.Ready;
+            return isFull ? VoterCondition.Full : VoterCondition.Ready;
         }
 
         // The meta group may use a full disk's reserve.

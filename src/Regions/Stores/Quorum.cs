@@ -14,6 +14,9 @@ internal enum VoterCondition
     /// <summary>It lacks entries or a snapshot, for which it may have no room.</summary>
     Lagging,
 
+    /// <summary>It lags, and its disk is full.</summary>
+    Stuck,
+
     /// <summary>It does not run, or has lost its data.</summary>
     Lost,
 }
@@ -41,7 +44,7 @@ internal sealed record Quorum<TVoter>(
     public bool Survives(IReadOnlyCollection<TVoter> lost, int anyOthers = 0)
     {
         // A group that has no room for new data anyway only has to keep serving reads and deletions.
-        var needsRoom = Spare(voter => ConditionOf(voter) is VoterCondition.Full or VoterCondition.Lagging) >= 0;
+        var needsRoom = Spare(voter => ConditionOf(voter) is VoterCondition.Full or VoterCondition.Stuck) >= 0;
         var useless = needsRoom ? VoterCondition.Full : VoterCondition.Degraded;
         return Spare(voter => lost.Contains(voter) || ConditionOf(voter) >= useless) >= anyOthers;
     }

@@ -115,11 +115,12 @@ internal sealed class ReplicaAvailability
         {
             if (!replicas.Serving.Contains(peer.StoreId))
                 return VoterCondition.Lost;
+            var isFull = _fullStores.Contains(peer.StoreId);
             if (!replicas.IsUpToDate(peer))
-                return VoterCondition.Lagging;
+                return isFull ? VoterCondition.Stuck : VoterCondition.Lagging;
             if (replicas.Leader!.DegradedPeerIds.Contains(peer.Id))
                 return VoterCondition.Degraded;
-            return _fullStores.Contains(peer.StoreId) ? VoterCondition.Full : VoterCondition.Ready;
+            return isFull ? VoterCondition.Full : VoterCondition.Ready;
         }
     }
 
