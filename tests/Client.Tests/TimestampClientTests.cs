@@ -151,12 +151,10 @@ public class TimestampClientTests
         await PassUntilAsync(() => _time.GetElapsedTime(begin) > TimeSpan.FromSeconds(5));
         var middle = _time.GetTimestamp();
         var second = admin.GetTimestampAsync();
-        await PassUntilAsync(() => first.IsCompleted);
-        Assert.Equal(TimeSpan.FromSeconds(10), _time.GetElapsedTime(begin));
+        await EndsAtItsDeadlineAsync(first, begin);
         await Assert.ThrowsAsync<DeadlineExceededException>(() => first);
         Assert.False(second.IsCompleted);
-        await PassUntilAsync(() => second.IsCompleted);
-        Assert.Equal(TimeSpan.FromSeconds(10), _time.GetElapsedTime(middle));
+        await EndsAtItsDeadlineAsync(second, middle);
         Assert.Matches(
             "within 10 s.*away",
             (await Assert.ThrowsAsync<DeadlineExceededException>(() => second)).Message
@@ -179,6 +177,15 @@ public class TimestampClientTests
         _cluster.OnPd = null;
         gate.SetResult(null);
         Assert.Equal(First + 1, await other);
+    }
+
+    /// <summary>The call ends on another thread, so the clock must stand still at its deadline.</summary>
+    private async Task EndsAtItsDeadlineAsync(Task call, long began)
+    {
+        var timeout = TimeSpan.FromSeconds(10);
+        await PassUntilAsync(() => call.IsCompleted || _time.GetElapsedTime(began) >= timeout);
+        await Eventually.TrueAsync(() => call.IsCompleted, "the call ends");
+        Assert.Equal(timeout, _time.GetElapsedTime(began));
     }
 
     private async Task PassUntilAsync(Func<bool> isReached)
