@@ -120,11 +120,19 @@ public sealed class AzureContainerTests : IAsyncLifetime
         Assert.Equal("value\n", (await cluster.RunAsync(0, "txn", "get", "key", "--keyspace=copy")).Output);
     }
 
-    private static Task<PlaygroundProcess> StartClusterAsync() =>
-        PlaygroundProcess.StartAsync(
+    private static async Task<PlaygroundProcess> StartClusterAsync()
+    {
+        var cluster = await PlaygroundProcess.StartAsync(
             "--ephemeral --stores 1",
             environment: new Dictionary<string, string> { ["AZURE_STORAGE_KEY"] = MockAzureServer.Key }
         );
+        await Eventually.TrueAsync(
+            async () =>
+                (await cluster.Client.Admin.Monitoring.GetReportAsync(null, default)).Cluster.Versions?.Version >= 2,
+            "the cluster version allows locations in Azure"
+        );
+        return cluster;
+    }
 
     private BackupLocation Open() => new(new AzureStorage(_server.Location, MockAzureServer.Key));
 }
