@@ -69,7 +69,8 @@ internal sealed class GrpcServer : IAsyncDisposable
             .SetMinimumLevel(LogLevel.Error)
             // A health check that fails only says that the node doesn't serve yet: that is not an error.
             .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None)
-            // With this category on, each request gets an activity, which throws for a malformed host name.
+            // If this category is logged, ASP.NET Core traces each request. Its tracing throws for a malformed Host
+            // header, so the client would lose its connection instead of getting a response.
             .AddFilter("Microsoft.AspNetCore.Hosting.Diagnostics", LogLevel.None);
         builder.WebHost.ConfigureKestrel(kestrel => Limit(kestrel.Limits, settings));
         ListenOptions? endpoint = null;
