@@ -145,7 +145,7 @@ public sealed class BackupLocation : IDisposable
                 var log = LogOf(name, key);
                 var (segments, problems) = LogFiles.IsName(name)
                     ? await log.ReadSegmentsAsync(cancellationToken)
-                    : ([], []);
+                    : new LogSegments([], []);
                 if (problems.Count > 0)
                     throw new BackupUnreadableException(problems[0]);
                 if (segments.Count == 0)
@@ -245,16 +245,13 @@ public sealed class BackupLocation : IDisposable
             try
             {
                 var log = LogOf(name, key: null);
-                var (segments, problems) = await log.ReadSegmentsAsync(cancellation);
-                if (segments.Count + problems.Count > 0)
-                    logs.Add(
-                        new RestoreWindowFinder(
-                            name,
-                            await log.WithoutLossesAsync(segments, cancellation),
-                            problems,
-                            backups
-                        )
-                    );
+                var read = await log.ReadSegmentsAsync(cancellation);
+                if (read.Segments.Count + read.Problems.Count == 0)
+                    continue;
+                var segments = await log.WithoutLossesAsync(read.Segments, cancellation);
+                logs.Add(
+                    new RestoreWindowFinder(name, segments, read.Problems, backups) { EndProblem = read.EndProblem }
+                );
             }
             catch (BackupException e)
             {

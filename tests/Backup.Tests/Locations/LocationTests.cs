@@ -51,6 +51,39 @@ public sealed class LocationTests : IDisposable
     }
 
     [Fact]
+    public async Task Restore_to_the_end_needs_exactly_the_segments_from_its_full_backup_on()
+    {
+        await WriteLogAsync("a", Samples.Summary, 20, 30, 40, 50);
+        await WriteBackupAsync(_location, "a.second", summary: Samples.Summary with { Timestamp = 35 });
+        var intact = SegmentsOf(Log).Select(path => (Path: path, Bytes: File.ReadAllBytes(path))).ToList();
+        const int NeededSegments = 0b1100;
+
+        for (var damaged = 0; damaged < 0b1111; damaged++)
+        {
+            foreach (var (index, segment) in intact.Index())
+                File.WriteAllBytes(segment.Path, (damaged & (1 << index)) == 0 ? segment.Bytes : []);
+
+            if ((damaged & NeededSegments) == 0)
+                Assert.Equal(50ul, (await ChooseAsync(ulong.MaxValue)).Timestamp);
+            else
+                await Assert.ThrowsAsync<BackupNotFoundException>(() => ChooseAsync(ulong.MaxValue));
+        }
+    }
+
+    [Fact]
+    public async Task Unreadable_old_segment_does_not_hide_that_the_last_one_is_missing()
+    {
+        await WriteLogAsync("a", Samples.Summary, 20, 30, 40);
+        await WriteBackupAsync(_location, "a.second", summary: Samples.Summary with { Timestamp = 25 });
+        File.WriteAllText(SegmentsOf(Log)[0], "");
+        File.Delete(SegmentsOf(Log)[2]);
+
+        var failure = await Assert.ThrowsAsync<BackupNotFoundException>(() => ChooseAsync(ulong.MaxValue));
+
+        Assert.Contains("lacks changes after timestamp 30", failure.Message);
+    }
+
+    [Fact]
     public async Task Segment_of_another_cluster_is_not_replayed()
     {
         await WriteLogAsync("a", Samples.Summary, 20, 30, 40);

@@ -27,6 +27,15 @@ internal sealed record LogSegment(string File, Manifest Manifest)
         new(log, Manifest.Summary.ClusterId, To, Manifest.Summary.Mark, Manifest.Summary.Timeline);
 }
 
+/// <summary>What could be read of a log's segments.</summary>
+/// <param name="Segments">They are sorted by their beginning.</param>
+/// <param name="Problems">Why other segments can't be read or used.</param>
+internal sealed record LogSegments(List<LogSegment> Segments, List<string> Problems)
+{
+    /// <summary>A problem that may hide the end of the log; null if the segments reach it.</summary>
+    public string? EndProblem { get; init; }
+}
+
 /// <summary>Reads and writes the files of one log (docs/internals/backup.md). Thread-safe.</summary>
 internal sealed partial class LogFiles(IBackupStorage storage, string name, BackupKey? key)
 {
@@ -113,13 +122,11 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
             cancellation
         );
 
-    /// <returns>The segments in the order of their beginnings, and why others can't be read.</returns>
-    public async Task<(List<LogSegment> Segments, List<string> Problems)> ReadSegmentsAsync(
-        CancellationToken cancellation
-    )
+    public async Task<LogSegments> ReadSegmentsAsync(CancellationToken cancellation)
     {
         var segments = new ConcurrentBag<LogSegment>();
-        var problems = new ConcurrentBag<string>();
+        var unreadable = new ConcurrentBag<(ulong From, string Problem)>();
+        var problems = new List<string>();
         byte[]? end = null;
         try
         {
@@ -152,7 +159,7 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
                 }
                 catch (BackupUnreadableException e)
                 {
-                    problems.Add(e.Message);
+                    unreadable.Add((TimestampOf(file), e.Message));
                 }
             },
             cancellation
@@ -173,9 +180,15 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
             problems.Add(
                 $"{storage.Describe(EndPath)} is missing, so the last segments of the log may be missing, too"
             );
-        if (problems.IsEmpty && end is not null && CheckEnd(end, own) is { } problem)
+        // An unreadable segment that a readable one follows only leaves a gap, as a missing one does.
+        var isFollowed = unreadable.ToLookup(s => own is [.., var last] && s.From < last.From, s => s.Problem);
+        problems.AddRange(isFollowed[false]);
+        if (problems.Count == 0 && end is not null && CheckEnd(end, own) is { } problem)
             problems.Add(problem);
-        return (own, [.. problems.Order(StringComparer.Ordinal)]);
+        return new LogSegments(own, [.. problems.Concat(isFollowed[true]).Order(StringComparer.Ordinal)])
+        {
+            EndProblem = problems.Min(StringComparer.Ordinal),
+        };
     }
 
     /// <summary>Returns the data files of segments that have changes after a timestamp.</summary>

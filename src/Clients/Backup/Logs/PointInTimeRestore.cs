@@ -147,10 +147,12 @@ internal static class PointInTimeRestore
     {
         logs = BackupLogSelector.Narrow(location, logs, options);
         var windows = logs.SelectMany(log => log.Windows()).ToList();
-        var problems = string.Concat(logs.SelectMany(log => log.Problems).Take(1).Select(problem => $". {problem}"));
+        var endProblem = logs.Find(log => log.EndProblem is not null)?.EndProblem;
+        var problem = endProblem ?? logs.SelectMany(log => log.Problems).FirstOrDefault();
+        var cause = problem is null ? "" : $". {problem}";
         if (windows.Count == 0)
             throw new BackupNotFoundException(
-                $"{location} has no such log, or no full backup of its time and history{problems}"
+                $"{location} has no such log, or no full backup of its time and history{cause}"
             );
 
         var isLatest = options.ToTimestamp == ulong.MaxValue;
@@ -162,11 +164,11 @@ internal static class PointInTimeRestore
         var chosen = found.LastOrDefault() ?? logs[^1];
         var timestamp = TimestampIn(chosen);
         // Silently using an earlier time would lose data.
-        if (found.Count == 0 || (isLatest && problems.Length > 0))
+        if (found.Count == 0 || (isLatest && endProblem is not null))
         {
             throw new BackupNotFoundException(
                 $"{(isLatest ? "the end of the log" : TimeOf(timestamp, chosen))} can't be restored, "
-                    + $"only {string.Join(", and ", windows)}{problems}"
+                    + $"only {string.Join(", and ", windows)}{cause}"
                     + (
                         !isLatest && timestamp > windows.Max(window => window.To)
                             ? ". A running task extends its log every 10 s"

@@ -19,6 +19,9 @@ internal sealed record RestoreWindowFinder(
     /// <summary>The name by which a restore chooses this one of the <see cref="Branches"/>.</summary>
     public string BranchName { get; private init; } = Name;
 
+    /// <inheritdoc cref="LogSegments.EndProblem"/>
+    public string? EndProblem { get; init; }
+
     public IEnumerable<BackupHistoryPosition> Points => Segments.Select(segment => segment.PointIn(BranchName));
 
     /// <summary>The cluster's timeline at the end of the log. Empty if the log has no segments.</summary>
