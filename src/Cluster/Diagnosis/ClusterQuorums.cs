@@ -38,12 +38,12 @@ internal sealed class ClusterQuorums
             // The voter sets can be a little older than the list of stores.
             if (!addresses.TryGetValue(id, out var address))
                 return VoterCondition.Lagging;
-            var isFull = ResourceChecks.HasFullDisk(nodes[address]);
-            if (set.LaggingStoreIds.Contains(id))
-                return isFull ? VoterCondition.Stuck : VoterCondition.Lagging;
-            if (IsTooSlow(nodes[address]))
-                return VoterCondition.Degraded;
-            return isFull ? VoterCondition.Full : VoterCondition.Ready;
+            var node = nodes[address];
+            return VoterConditions.Of(
+                set.LaggingStoreIds.Contains(id),
+                IsTooSlow(node),
+                ResourceChecks.HasFullDisk(node)
+            );
         }
 
         // The meta group may use a full disk's reserve.
@@ -51,9 +51,10 @@ internal sealed class ClusterQuorums
         {
             if (lostPdNodes.Contains(address) || !nodes.TryGetValue(address, out var node))
                 return VoterCondition.Lost;
-            if (members.Any(m => m.Address == address && (!m.Responds || m.Behind > MetaConfChangePlanner.MaxLag)))
-                return VoterCondition.Lagging;
-            return IsTooSlow(node) ? VoterCondition.Degraded : VoterCondition.Ready;
+            var isLagging = members.Any(m =>
+                m.Address == address && (!m.Responds || m.Behind > MetaConfChangePlanner.MaxLag)
+            );
+            return VoterConditions.Of(isLagging, IsTooSlow(node), isFull: false);
         }
     }
 

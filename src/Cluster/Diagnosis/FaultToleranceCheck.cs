@@ -49,8 +49,6 @@ internal static class FaultToleranceCheck
         quorum with
         {
             ConditionOf = voter =>
-                quorum.ConditionOf(voter) is VoterCondition.Lagging or VoterCondition.Stuck
-                    ? VoterCondition.Ready
-                    : quorum.ConditionOf(voter),
+                quorum.ConditionOf(voter) == VoterCondition.Lagging ? VoterCondition.Ready : quorum.ConditionOf(voter),
         };
 }

@@ -21,6 +21,19 @@ internal enum VoterCondition
     Lost,
 }
 
+internal static class VoterConditions
+{
+    /// <summary>Returns the condition of a voter that runs.</summary>
+    public static VoterCondition Of(bool isLagging, bool isDegraded, bool isFull)
+    {
+        if (isLagging)
+            return isFull ? VoterCondition.Stuck : VoterCondition.Lagging;
+        if (isDegraded)
+            return VoterCondition.Degraded;
+        return isFull ? VoterCondition.Full : VoterCondition.Ready;
+    }
+}
+
 /// <summary>
 /// Determines which losses a region or the meta group survives. <c>diagnose</c>, <c>safe-to-stop</c> and the console
 /// all get their answer here.

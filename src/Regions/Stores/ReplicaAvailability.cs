@@ -115,12 +115,11 @@ internal sealed class ReplicaAvailability
         {
             if (!replicas.Serving.Contains(peer.StoreId))
                 return VoterCondition.Lost;
-            var isFull = _fullStores.Contains(peer.StoreId);
-            if (!replicas.IsUpToDate(peer))
-                return isFull ? VoterCondition.Stuck : VoterCondition.Lagging;
-            if (replicas.Leader!.DegradedPeerIds.Contains(peer.Id))
-                return VoterCondition.Degraded;
-            return isFull ? VoterCondition.Full : VoterCondition.Ready;
+            return VoterConditions.Of(
+                isLagging: !replicas.IsUpToDate(peer),
+                isDegraded: replicas.Leader!.DegradedPeerIds.Contains(peer.Id),
+                isFull: _fullStores.Contains(peer.StoreId)
+            );
         }
     }
 

@@ -89,6 +89,15 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void Lagging_replica_on_a_full_disk_is_not_expected_to_catch_up()
+    {
+        LagOnStore3(regions: 30);
+        _report.Nodes[2].Resources.AvailableBytes = 0;
+        Diagnose();
+        Assert.Equal("could stop 30 regions", _report.Survival[0].Outcome);
+    }
+
+    [Fact]
     public void Region_has_stopped_if_it_has_lost_one_voter_and_another_lags()
     {
         LagOnStore3(regions: 1);
