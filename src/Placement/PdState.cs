@@ -396,8 +396,8 @@ internal sealed class PdState
     public void ApplyPendingHeartbeats() => _tracker.ApplyPendingHeartbeats();
 
     /// <inheritdoc cref="StoreRegistry.StoreResponded"/>
-    public void StoreResponded(ulong storeId, string address, TimeSpan now) =>
-        _registry.StoreResponded(storeId, address, now);
+    public void StoreResponded(StoreStatistics response, string address, TimeSpan now) =>
+        _registry.StoreResponded(response, address, now);
 
     public bool IsGcLeftToTidb => _gc.IsLeftToTidb;
 

@@ -129,7 +129,7 @@ public sealed class StoreRegistryTests
             Assert.Equal(ErrorType.NotBootstrapped, Register(1, "b:1", process: copy).Error.Type);
             Assert.Equal("a:1", _asked);
             _now += TimeSpan.FromSeconds(0.5);
-            _pd.StoreResponded(1, "a:1", _now);
+            _pd.StoreResponded(new() { ClusterId = Cluster, StoreId = 1 }, "a:1", _now);
             var refused = Ask<PutStoreResponse>(Registration(1, "b:1", copy));
             Assert.Equal((ErrorType.DuplicatedEntry, "a:1"), (refused.Header.Error.Type, refused.ServedAt));
             Assert.Contains(
@@ -141,6 +141,21 @@ public sealed class StoreRegistryTests
 
         Assert.Equal("a:1", Status(1).Store.Address);
         Assert.Null(Register(1, "a:1", process: 10).Error);
+    }
+
+    /// <summary>A store of 1.0.0-rc.2 doesn't name its cluster.</summary>
+    [Theory]
+    [InlineData(Cluster + 1, null)]
+    [InlineData(0, ErrorType.DuplicatedEntry)]
+    internal void Store_can_move_if_another_cluster_has_taken_its_address(ulong respondingCluster, ErrorType? error)
+    {
+        Register(1, "a:1", process: 10);
+        Register(1, "b:1", process: 11);
+        _now += TimeSpan.FromSeconds(0.5);
+        _pd.StoreResponded(new() { ClusterId = respondingCluster, StoreId = 1 }, "a:1", _now);
+        _now += TimeSpan.FromSeconds(3);
+
+        Assert.Equal(error, Register(1, "b:1", process: 11).Error?.Type);
     }
 
     [Fact]

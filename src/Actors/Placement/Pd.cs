@@ -280,7 +280,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 NoteTidb(tidb);
                 break;
             case StoreStatistics response:
-                _state.StoreResponded(response.StoreId, Sender.Path.Address.HostAndPort(), _clock.Now);
+                _state.StoreResponded(response, Sender.Path.Address.HostAndPort(), _clock.Now);
                 break;
             case Schedule:
                 NoteClock();

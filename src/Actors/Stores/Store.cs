@@ -338,6 +338,7 @@ internal sealed class Store(
         using var process = Process.GetCurrentProcess();
         return new StoreStatistics
         {
+            ClusterId = _ident.ClusterId,
             StoreId = _ident.StoreId,
             Regions = (uint)_peers.PeerCount,
             Leaders = (uint)Math.Max(0, node.Counters.Leaders),

@@ -104,12 +104,14 @@ internal sealed class StoreRegistry(
     }
 
     /// <summary>
-    /// Records that a store has answered PD's probe from this address. Ignored unless the store is registered there.
+    /// Records that a store has answered PD's probe from this address. Ignored unless the store is registered there. A
+    /// store of another cluster can have the same id.
     /// </summary>
-    public void StoreResponded(ulong storeId, string address, TimeSpan now)
+    public void StoreResponded(StoreStatistics response, string address, TimeSpan now)
     {
-        if (stores.Find(storeId)?.Address == address)
-            stores.NoteAlive(storeId, now);
+        var isForeign = response.ClusterId != 0 && response.ClusterId != cluster.Id;
+        if (!isForeign && stores.Find(response.StoreId)?.Address == address)
+            stores.NoteAlive(response.StoreId, now);
     }
 
     /// <summary>Returns whether no other process can be serving the store. Otherwise fails the call.</summary>
