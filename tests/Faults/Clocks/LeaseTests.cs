@@ -287,7 +287,7 @@ public class LeaseTests(ITestOutputHelper print)
                     );
                     Volatile.Write(ref _acknowledged, count++);
                 }
-                catch (UndeterminedException)
+                catch (TikvException e) when (e is UndeterminedException or DeadlineExceededException)
                 {
                     // This is the only writer, so it can safely write the same count again. ProgressAsync limits how
                     // long that may continue.

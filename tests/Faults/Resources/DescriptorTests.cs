@@ -51,6 +51,8 @@ public sealed class DescriptorTests(ITestOutputHelper print)
             // request.
             Assert.Equal(HttpStatusCode.OK, (await server.GetAsync("/ready")).Status);
             await using var late = await server.ConnectAsync();
+            // The store refuses its first connection. The client repeats a read then, but a put's outcome is unknown.
+            Assert.NotNull(await late.Raw.GetAsync("key0"u8.ToArray()));
             await WriteAsync(late);
         }
 
