@@ -266,12 +266,14 @@ public class LeaseTests(ITestOutputHelper print)
         {
             await _stop.CancelAsync();
             await Cluster.HealAsync();
-            await _running;
+            // A failure is thrown only when the nodes have stopped.
+            await _running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await _client.DisposeAsync();
             await Task.WhenAll(_systems.Select(s => s.Terminate()));
             await Cluster.DisposeAsync();
             _directory.Dispose();
             _stop.Dispose();
+            await _running;
             Assert.Empty(_wrong);
         }
 
