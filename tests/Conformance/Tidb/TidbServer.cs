@@ -38,7 +38,7 @@ public sealed class TidbServer : IAsyncLifetime
     {
         var connection = new MySqlConnection(
             $"Server=127.0.0.1;Port={RunningPort ?? 4000 + _offset};User=root;Database=test;"
-                + "Pooling=false;SslMode=None;TreatTinyAsBoolean=false"
+                + "Pooling=false;SslMode=None;TreatTinyAsBoolean=false;DefaultCommandTimeout=60"
         );
         await connection.OpenAsync();
         await connection.ExecuteAsync(settings);
