@@ -6,6 +6,7 @@ using TiKvActors.Protocol.ImportSstpb;
 using TiKvActors.Protocol.Keys;
 using Context = TiKvActors.Protocol.Kvrpcpb.Context;
 using Pair = TiKvActors.Protocol.ImportSstpb.Pair;
+using TikvRpc = TiKvActors.Protocol.Tikvpb.Tikv;
 
 namespace TiKvActors.Hosting.Tests.Services;
 
@@ -28,28 +29,12 @@ public sealed class ImportServiceTests(SharedPlayground cluster) : RowTestBase, 
         var start = RegionKeys.FromTxnKey(_prefix);
         var end = RegionKeys.FromTxnKey(ByteString.CopyFrom(KeyRanges.EndOfPrefix(_prefix.Span)));
         await PauseSchedulingAsync(name, start, end);
-        var found = await Eventually.NotNullAsync(
-            async () =>
-            {
-                var operators = await _client.Admin.Scheduling.ListOperatorsAsync();
-                var regions = await _client.Admin.Regions.ListAsync();
-                return regions.FirstOrDefault(r =>
-                    r.Region.StartKey == start
-                    && r.Region.EndKey == end
-                    && r.Leader is not null
-                    && operators.All(running => running.RegionId != r.Region.Id)
-                );
-            },
-            "the keyspace has a region whose leader stays"
-        );
-        _leader = new Context
-        {
-            RegionId = found.Region.Id,
-            RegionEpoch = found.Region.RegionEpoch,
-            Peer = found.Leader,
-        };
         foreach (var store in await _client.Admin.Stores.ListAsync())
             _channels[store.Id] = GrpcChannel.ForAddress($"http://{store.Address}");
+        _leader = await Eventually.NotNullAsync(
+            () => FindLeaderAsync(start, end),
+            "the keyspace has a region whose leader stays"
+        );
     }
 
     public Task DisposeAsync()
@@ -127,6 +112,27 @@ public sealed class ImportServiceTests(SharedPlayground cluster) : RowTestBase, 
             ["both=2", "both=1", "old=1", "old=0"],
             pairs.Select(pair => $"{pair.Key.ToStringUtf8()[_prefix.Length..]}={pair.Value.ToStringUtf8()}")
         );
+    }
+
+    /// <returns>Null until the range is a region that no operator moves, and PD knows its leader.</returns>
+    private async Task<Context?> FindLeaderAsync(ByteString start, ByteString end)
+    {
+        var operators = await _client.Admin.Scheduling.ListOperatorsAsync();
+        var regions = await _client.Admin.Regions.ListAsync();
+        var found = regions.FirstOrDefault(r => r.Region.StartKey == start && r.Region.EndKey == end);
+        if (found?.Leader is null || operators.Any(running => running.RegionId == found.Region.Id))
+            return null;
+        var context = new Context
+        {
+            RegionId = found.Region.Id,
+            RegionEpoch = found.Region.RegionEpoch,
+            Peer = found.Leader,
+        };
+
+        // Before a new region's first election, PD names the peer that it expects to win.
+        var store = new TikvRpc.TikvClient(_channels[found.Leader.StoreId]);
+        var response = await store.ReadIndexAsync(new() { Context = context });
+        return response.RegionError is null ? context : null;
     }
 
     private async Task PauseSchedulingAsync(string id, ByteString start, ByteString end)
