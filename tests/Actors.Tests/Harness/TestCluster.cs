@@ -138,22 +138,20 @@ internal sealed class TestCluster : IAsyncDisposable
         Eventually.NotNullAsync(
             async () =>
             {
-                Leadership? leader = null;
+                var peers = new List<Leadership>();
                 foreach (var node in Running)
-                {
-                    foreach (var peer in await node.PeersAsync())
-                    {
-                        if (
-                            peer.Region.Peers.Count > 0
-                            && peer.Leader?.Id == peer.Self.Id
-                            && KeyRanges.Contains(peer.Region, regionKey)
-                            && (leader is null || leader.Status.Term < peer.Term)
-                        )
-                            leader = new Leadership(node, peer);
-                    }
-                }
+                    peers.AddRange((await node.PeersAsync()).Select(peer => new Leadership(node, peer)));
+                peers.RemoveAll(p =>
+                    p.Status.Region.Peers.Count == 0 || !KeyRanges.Contains(p.Status.Region, regionKey)
+                );
 
-                return leader;
+                // A leader that has yet to apply a split would be mistaken for that of the new region.
+                var newest = peers.Max(p => (ulong?)p.Status.Region.RegionEpoch.Version);
+                return peers
+                    .Where(p =>
+                        p.Status.Leader?.Id == p.Status.Self.Id && p.Status.Region.RegionEpoch.Version == newest
+                    )
+                    .MaxBy(p => p.Status.Term);
             },
             $"a peer leads the region of {KeyText.Brief(regionKey.Span)}"
         );
