@@ -1,5 +1,6 @@
 using System.Globalization;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using static TiKvActors.Cluster.Diagnosis.FindingText;
 using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
@@ -14,6 +15,7 @@ internal static class BackupChecks
     public static IEnumerable<Finding?> Run(ClusterReport report) =>
         [
             .. report.BackupSchedules?.Schedules.Select(Check) ?? [],
+            .. report.BackupSchedules?.Schedules.Select(status => CheckDays(status.Record.Spec)) ?? [],
             .. report.BackupSchedules?.Locations.Select(Check) ?? [],
             .. report.BackupSchedules?.Locations.Select(CheckShared) ?? [],
             .. report.LogBackups?.LogBackups.Select(task => Check(task, FindUnrestorable(report, task))) ?? [],
@@ -66,6 +68,16 @@ internal static class BackupChecks
             _ => null,
         };
     }
+
+    private static Finding? CheckDays(BackupScheduleSpec spec) =>
+        CronDays.AreAmbiguous(spec.Cron)
+            ? Warning(
+                CheckNames.Backups,
+                $"backup schedule {spec.Name} runs only on the days that match both the day of the month and the day "
+                    + $"of the week in \"{spec.Cron}\", although crontab would run it on either",
+                $"remove it with tkv backup schedule remove {spec.Name}, and add it again. {CronDays.Advice}"
+            )
+            : null;
 
     private static Finding? Check(BackupLocationStatus location)
     {

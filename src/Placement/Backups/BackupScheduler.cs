@@ -4,6 +4,7 @@ using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Placement.Versions;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 using Change = TiKvActors.Protocol.ChangeBackupScheduleRequest.Types.Change;
@@ -77,6 +78,9 @@ internal sealed class BackupScheduler(
                 ErrorType.DuplicatedEntry,
                 $"backup schedule {spec.Name} already exists: to change it, remove it and add it again"
             );
+        // A restore adds its schedules paused. They keep their expressions, as stored ones do.
+        else if (!request.IsPaused && CronDays.AreAmbiguous(spec.Cron))
+            call.FailInvalid($"the cron expression \"{spec.Cron}\" {CronDays.Problem}. {CronDays.Advice}");
         else if (_schedules.Count >= MaxSchedules)
             call.FailInvalid($"a cluster can have at most {MaxSchedules} backup schedules");
         else

@@ -233,6 +233,17 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void Backup_schedule_whose_days_have_two_meanings_is_a_warning()
+    {
+        var spec = new BackupScheduleSpec { Name = "monthly", Cron = "0 3 * * 1#1" };
+        var status = new BackupScheduleStatus { Record = new BackupScheduleRecord { Spec = spec } };
+        _report.BackupSchedules = new ListBackupSchedulesResponse { Schedules = { status } };
+        Assert.Empty(Diagnose());
+        spec.Cron = "0 3 1 * 1";
+        Assert.Contains("1#1", Single(Severity.Warning, "backups").Remedy);
+    }
+
+    [Fact]
     public void Running_log_is_a_warning_if_its_location_is_not_shared_or_its_end_cannot_be_restored()
     {
         var location = new BackupLocationStatus { Location = "/backups" };

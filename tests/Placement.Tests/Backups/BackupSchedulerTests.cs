@@ -179,6 +179,22 @@ public sealed class BackupSchedulerTests
         Assert.DoesNotContain("SECRET", Assert.IsType<string>(Add(s => s.Location = location)));
 
     [Fact]
+    public void Days_with_two_meanings_are_refused_unless_the_schedule_is_restored_or_stored()
+    {
+        const string Cron = "0 3 1 * 1";
+        Assert.Contains("1#1", Add(s => s.Cron = Cron));
+        var spec = new BackupScheduleSpec
+        {
+            Name = "other",
+            Cron = Cron,
+            Location = "s3://backups",
+        };
+        var restored = _pd.Ask<BackupScheduleResponse>(new AddBackupScheduleRequest { Spec = spec, IsPaused = true });
+        Assert.Equal(Cron, restored.Schedule.Record.Spec.Cron);
+        Assert.Null(Add(s => s.Cron = Cron));
+    }
+
+    [Fact]
     public void Invalid_schedule_is_refused()
     {
         Assert.All(
