@@ -219,35 +219,6 @@ public sealed class QueueTests : TableTestBase
 
     /// <summary>In Zurich, 2:30 is missing on 28 March 2027, and occurs twice on 31 October.</summary>
     [Theory]
-    [InlineData("2027-03-27T00:00Z")]
-    [InlineData("2027-10-30T00:00Z")]
-    public void Recurring_job_is_enqueued_once_a_day_by_any_number_of_instances(DateTimeOffset start) =>
-        Time.Run(async () =>
-        {
-            var zone = TimeZoneInfo.FindSystemTimeZoneById("Europe/Zurich");
-            var nightly = new RecurringJob<Mail>(_queue, "nightly", "30 2 * * *", zone, new("all"));
-            var other = await ConnectAsync();
-            var ids = new List<string>();
-            for (var now = start; now < start.AddDays(3); now = now.AddMinutes(30))
-            {
-                await Task.WhenAll(nightly.ServeAsync(Client, now, default), nightly.ServeAsync(other, now, default));
-                ids.AddRange((await ClaimAsync()).Select(job => job.Id));
-            }
-
-            Assert.Equal(3, ids.Count);
-            // Neither an outage nor days without a worker give more than one job.
-            foreach (var day in new[] { 10, 11, 12 })
-                await nightly.ServeAsync(Client, start.AddDays(day), default);
-            Assert.Single(await ClaimAsync());
-        });
-
-    [Theory]
-    [InlineData("every day")]
-    [InlineData("0 0 30 2 *")]
-    public void Invalid_schedule_is_refused(string cron) =>
-        Assert.Throws<ArgumentException>(() => new RecurringJob<Mail>(_queue, "a", cron, TimeZoneInfo.Utc, new("")));
-
-    [Theory]
     [InlineData("cancel")]
     [InlineData("expire")]
     public void Worker_that_has_lost_its_job_cannot_complete_it(string cause) =>

@@ -118,4 +118,5 @@ internal sealed record JobRecord(
     MaxDepth = 1024
 )]
 [JsonSerializable(typeof(JobRecord))]
+[JsonSerializable(typeof(ScheduleState))]
 internal sealed partial class JobJson : JsonSerializerContext;

@@ -1,4 +1,4 @@
-using Cronos;
+using System.Globalization;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Client.Services;
 using TiKvActors.Protocol.Common;
@@ -12,10 +12,7 @@ namespace TiKvActors.Client.Queues;
 internal sealed class RecurringJob<T>(TikvQueue<T> queue, string name, string cron, TimeZoneInfo zone, T job)
     where T : notnull
 {
-    /// <summary>Limits the effect of a change of the cluster's clock.</summary>
-    private static readonly TimeSpan _longestPause = TimeSpan.FromSeconds(30);
-
-    private readonly CronExpression _schedule = Parse(cron);
+    private readonly CronTimes _times = new(cron, zone);
 
     public IBackgroundLoop ToLoop(ITransactionClient transactions, ILogger log) => new Loop(this, transactions, log);
 
@@ -32,26 +29,6 @@ internal sealed class RecurringJob<T>(TikvQueue<T> queue, string name, string cr
             cancellation
         );
 
-    private static CronExpression Parse(string cron)
-    {
-        ArgumentNullException.ThrowIfNull(cron);
-        var hasSeconds = cron.Split(' ', StringSplitOptions.RemoveEmptyEntries).Length == 6;
-        try
-        {
-            var schedule = CronExpression.Parse(cron, hasSeconds ? CronFormat.IncludeSeconds : CronFormat.Standard);
-            return schedule.GetNextOccurrence(DateTime.UnixEpoch) is null
-                ? throw new CronFormatException("it never occurs")
-                : schedule;
-        }
-        catch (CronFormatException e)
-        {
-            throw new ArgumentException($"\"{cron}\" is no cron expression: {e.Message}", nameof(cron), e);
-        }
-    }
-
-    private DateTimeOffset NextAfter(DateTimeOffset time) =>
-        _schedule.GetNextOccurrence(time, zone) ?? DateTimeOffset.MaxValue;
-
     private async Task<DateTimeOffset> ServeAsync(
         ITransaction transaction,
         DateTimeOffset now,
@@ -59,27 +36,64 @@ internal sealed class RecurringJob<T>(TikvQueue<T> queue, string name, string cr
     )
     {
         var table = queue.Store.Table;
-        var key = table.KeyOf("schedule", name);
-        var id = "";
-        if (await transaction.GetAsync(key, cancellation).ConfigureAwait(false) is { } value)
+        var progressKey = table.KeyOf("schedule", name);
+        var stateKey = table.KeyOf("expressions", name);
+        var stored = await transaction.BatchGetAsync([progressKey, stateKey], cancellation).ConfigureAwait(false);
+        var progress = stored[0] is { } value ? TupleKey.FromBytes(value) : new TupleKey(now, "");
+        var servedUntil = progress.Get<DateTimeOffset>(0);
+        var lastId = progress.Get<string>(1);
+        var state = stored[1] is { } json
+            ? JobRecord.Serializer.Deserialize<ScheduleState>(json)!
+            : GuessState(lastId, servedUntil);
+
+        // Another instance may have read the clock later.
+        now = now > servedUntil ? now : servedUntil;
+        var due = state.FindUnserved(_times, servedUntil);
+        if (due <= now && !await IsUntouchedAsync(transaction, lastId, state, cancellation).ConfigureAwait(false))
         {
-            var stored = TupleKey.FromBytes(value);
-            var due = NextAfter(stored.Get<DateTimeOffset>(0));
-            if (due > now)
-                return due;
-            id = stored.Get<string>(1);
-            // While no worker runs, the last job stands for the later occurrences too.
-            var last = await table.Jobs.GetAsync(transaction, id, cancellation).ConfigureAwait(false);
-            if (last is not { State: JobState.Waiting, Attempts: 0 })
-            {
-                id = $"{name}@{due.UtcDateTime:s}Z";
-                await queue.EnqueueAsync(transaction, job, new() { Id = id }, cancellation).ConfigureAwait(false);
-            }
+            lastId = $"{name}@{due.Value.UtcDateTime:s}Z";
+            await queue.EnqueueAsync(transaction, job, new() { Id = lastId }, cancellation).ConfigureAwait(false);
+            var added = await table.Jobs.GetAsync(transaction, lastId, cancellation).ConfigureAwait(false);
+            state = state with { LastJobDue = added!.Due };
         }
 
-        await table.OpenAsync(transaction, needsFormat2: false, cancellation).ConfigureAwait(false);
-        await transaction.PutAsync(key, new TupleKey(now, id), cancellation).ConfigureAwait(false);
-        return NextAfter(now);
+        if (due <= now || !state.Has(_times) || stored[0] is null)
+            await PutAsync(progressKey, new TupleKey(now, lastId)).ConfigureAwait(false);
+        var visited = JobRecord.Serializer.Serialize(state.Visit(_times, now));
+        if (!visited.SequenceEqual(stored[1]))
+            await PutAsync(stateKey, visited).ConfigureAwait(false);
+        return _times.NextAfter(now);
+
+        async Task PutAsync(TupleKey key, TikvBytes content)
+        {
+            await table.OpenAsync(transaction, needsFormat2: false, cancellation).ConfigureAwait(false);
+            await transaction.PutAsync(key, content, cancellation).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Returns whether no worker has started the last job, so it stands for later occurrences.</summary>
+    private async Task<bool> IsUntouchedAsync(
+        ITransaction transaction,
+        string id,
+        ScheduleState state,
+        CancellationToken cancellation
+    )
+    {
+        var last = await queue.Store.Table.Jobs.GetAsync(transaction, id, cancellation).ConfigureAwait(false);
+        return last is { State: JobState.Waiting, Attempts: 0 } && last.Due == state.LastJobDue;
+    }
+
+    /// <summary>
+    /// Returns the state of a schedule that has stored only its progress. It had this expression, unless its last job
+    /// has a time that doesn't fit.
+    /// </summary>
+    private ScheduleState GuessState(string lastId, DateTimeOffset servedUntil)
+    {
+        var empty = new ScheduleState([], LastVisit: default);
+        var hasChanged =
+            DateTimeOffset.TryParse(lastId.Split('@')[^1], CultureInfo.InvariantCulture, out var last)
+            && _times.NextAfter(last.AddSeconds(-1)) != last;
+        return hasChanged ? empty : empty.Visit(_times, servedUntil);
     }
 
     private sealed class Loop(RecurringJob<T> recurring, ITransactionClient transactions, ILogger log) : IBackgroundLoop
@@ -98,7 +112,7 @@ internal sealed class RecurringJob<T>(TikvQueue<T> queue, string name, string cr
             var call = await context.StartReadAsync("reading the clock", stopping).ConfigureAwait(false);
             var now = (await context.GetClockAsync(call).ConfigureAwait(false)).Time;
             var next = await recurring.ServeAsync(transactions, now, stopping).ConfigureAwait(false);
-            await Task.Delay(Durations.Min(next - now, _longestPause), stopping).ConfigureAwait(false);
+            await Task.Delay(Durations.Min(next - now, ScheduleState.VisitInterval), stopping).ConfigureAwait(false);
         }
     }
 

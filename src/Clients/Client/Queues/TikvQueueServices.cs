@@ -59,13 +59,16 @@ public static class TikvQueueServices
 
     /// <summary>
     /// Enqueues a job at each occurrence of a schedule while the application runs, once across all its instances.
-    /// Occurrences that no instance was running for, or no worker, become one job.
+    /// Occurrences that no instance was running for, or no worker, become one job. A changed expression applies from
+    /// the start of its first instance on.
     /// </summary>
     /// <param name="name">Identifies the schedule in its queue. A job's id is this name, an @ and its time.</param>
     /// <param name="cron">Minute, hour, day of the month, month and day of the week, or seconds and those five.</param>
     /// <param name="zone">The time zone of the expression.</param>
     /// <inheritdoc cref="AddTikvWorker" path="/param[@name='clientName']|/returns"/>
-    /// <exception cref="ArgumentException">The expression is invalid.</exception>
+    /// <exception cref="ArgumentException">
+    /// The expression is invalid, or has plain values for both the day of the month and the day of the week.
+    /// </exception>
     public static IServiceCollection AddTikvRecurringJob<T>(
         this IServiceCollection services,
         TikvQueue<T> queue,
