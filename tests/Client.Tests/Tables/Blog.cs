@@ -10,11 +10,17 @@ internal sealed record Post(int Id, string? Slug = null, string Tags = "", int? 
 internal sealed record Reply(int Id, (int Tenant, int Id) Post, int? To = null);
 
 /// <summary>The tables of an application's first version.</summary>
-internal class OldBlog(bool isPartitioned = false)
+/// <param name="readsOnlyUntagged">True for a program whose class cannot read the posts that have tags.</param>
+internal class OldBlog(bool isPartitioned = false, bool readsOnlyUntagged = false)
 {
     public TikvTable<Author, int> Authors { get; } = new("author", author => author.Id);
 
-    public TikvTable<Post, (int Tenant, int Id)> Posts { get; } = new("post", post => post.Key, isPartitioned);
+    public TikvTable<Post, (int Tenant, int Id)> Posts { get; } =
+        new(
+            "post",
+            post => readsOnlyUntagged && post.Tags.Length > 0 ? throw new FormatException() : post.Key,
+            isPartitioned
+        );
 }
 
 /// <summary>The second version, which adds indexes, a reference and a table.</summary>
@@ -25,9 +31,10 @@ internal sealed class Blog : OldBlog
         bool isPartitioned = false,
         OnDelete onDelete = OnDelete.Cascade,
         bool isCovering = false,
-        bool isChanged = false
+        bool isChanged = false,
+        bool readsOnlyUntagged = false
     )
-        : base(isPartitioned)
+        : base(isPartitioned, readsOnlyUntagged)
     {
         BySlug = Posts.UniqueIndex("slug", post => SlugOf(post, isChanged), isCovering);
         ByTag = Posts.MultiIndex("tag", post => post.Tags.Select(tag => ($"{tag}", post.Id)), isCovering);

@@ -60,6 +60,9 @@ public sealed class RandomTableTests
         private readonly bool _isPartitioned;
         private readonly Blog _blog;
         private readonly List<Blog> _programs;
+
+        /// <summary>An older program that deletes posts which it cannot read; null if there is none.</summary>
+        private readonly Blog? _deleter;
         private readonly List<Functions> _functions;
 
         /// <summary>True if two programs have different functions with the same version.</summary>
@@ -86,6 +89,13 @@ public sealed class RandomTableTests
             _programs = [_blog];
             _functions = [new(_blog.BySlug, _blog.ByAuthor, IsChanged: false)];
             _changesInPlace = seed % 4 == 0;
+            if (seed % 2 == 1)
+            {
+                _deleter = new Blog(_isPartitioned, onDelete, isCovering, readsOnlyUntagged: true);
+                foreach (var index in new[] { _deleter.BySlug, _deleter.ByTag, _deleter.ByAuthor })
+                    index.Pending();
+            }
+
             if (seed % 2 == 0)
             {
                 var changed = new Blog(_isPartitioned, onDelete, isCovering, isChanged: true);
@@ -139,6 +149,7 @@ public sealed class RandomTableTests
                     .. Enumerable.Range(0, 4).Select(_ => RepeatAsync(300, own => WriteAsync(own, Pick(_programs)))),
                     .. Enumerable.Range(0, 3).Select(kind => RepeatAsync(5000, own => ChangeAsync(own, kind))),
                     RepeatAsync(5000, own => ChangeAsync(own, _random.Next(3))),
+                    _deleter is null ? Task.CompletedTask : RepeatAsync(200, own => DeleteUnreadableAsync(own, old)),
                     RepeatAsync(500, CheckSnapshotAsync),
                     RepeatAsync(400, LookUpAsync),
                     RepeatAsync(800, PageAsync),
@@ -231,6 +242,26 @@ public sealed class RandomTableTests
                     await CheckAsync(transaction);
                 if (!options.Pessimistic)
                     await _network.PauseAsync(OneIn(program is Blog ? 40 : 8) ? 15_000 : 200);
+            }
+        }
+
+        /// <summary>Adds posts that no other writer touches, and deletes them during builds.</summary>
+        private async Task DeleteUnreadableAsync(ITransactionClient client, OldBlog old)
+        {
+            var post = new Post(_random.Next(100, 120), Tags: "a");
+            var definition = await TableDefinition.ReadAsync(client, "post", default);
+            if (definition?.Indexes.Values.Any(index => index.State == IndexState.Building) != true)
+            {
+                await client.RunAsync(transaction => (OneIn(2) ? old : _blog).Posts.PutAsync(transaction, post));
+                return;
+            }
+
+            await client.RunAsync(DeleteAsync, new TransactionOptions { Pessimistic = OneIn(2) });
+
+            async Task DeleteAsync(ITransaction transaction)
+            {
+                await _deleter!.Posts.DeleteAsync(transaction, post.Key);
+                await _network.PauseAsync(1000);
             }
         }
 

@@ -120,7 +120,7 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
 
         storedKeys.ForEach(key => Add(new KeyWrite(Op.Del, key)));
         foreach (var index in indexes.Stored.Where(index => index.Schema is null || unreadable.Count > 0))
-            await RemoveEntriesOfAsync(index.Schema is null ? [.. keys] : unreadable, index.Section)
+            await RemoveEntriesOfAsync(index.Schema is null ? [.. keys] : unreadable, table, index)
                 .ConfigureAwait(false);
         return rules.Lease.Definition;
 
@@ -242,10 +242,15 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
 
     /// <summary>
     /// Searches a whole index, because the program lacks its function or can't read the records. So it can delete
-    /// those that stop its change. The commit conflicts if one has changed since the transaction has read it.
+    /// those that stop its change. The commit conflicts if one has changed since the transaction has read it, or
+    /// with a build or a repair that adds entries which the search has not seen.
     /// </summary>
-    private async Task RemoveEntriesOfAsync(HashSet<TupleKey> owners, TableSection index)
+    private async Task RemoveEntriesOfAsync(HashSet<TupleKey> owners, TableSchema table, MappedIndex stored)
     {
+        var searchKey = table.Keys.SearchKeyOf(stored.Name);
+        await LockAsync([searchKey]).ConfigureAwait(false);
+        Add(new KeyWrite(Op.Del, searchKey));
+        var index = stored.Section;
         var scan = tables.Catalog.Client.ScanAsync(index.Bounds, options: null, cancellation);
         await foreach (var entry in scan.Where(index.Contains).ConfigureAwait(false))
         {

@@ -2,7 +2,8 @@ namespace TiKvActors.Client.Tables;
 
 /// <summary>
 /// Compares a batch of records or entries with the other side. A repair needs no lock on a record: a concurrent writer
-/// that would make it wrong writes the same entry, so one of the two conflicts. Ignores keys of other sections.
+/// that would make it wrong writes the same entry, or else the index's search key, so one of the two conflicts. Ignores
+/// keys of other sections.
 /// </summary>
 internal sealed class IndexCheck(IndexSchema index, bool repair, CancellationToken cancellation)
 {
@@ -61,6 +62,10 @@ internal sealed class IndexCheck(IndexSchema index, bool repair, CancellationTok
                 missing++;
         }
 
+        if (repair && missing > 0)
+            await transaction
+                .DeleteAsync(index.Table.Keys.SearchKeyOf(index.StoredName), cancellation)
+                .ConfigureAwait(false);
         return new TableReport
         {
             Records = records,

@@ -50,6 +50,12 @@ internal sealed class TableKeys
 
     /// <summary>Returns the key whose value says where a later call resumes a job.</summary>
     public TupleKey CheckpointOf(string job, ulong id) => _shared.Append("job", job, id);
+
+    /// <summary>
+    /// Returns a key that never has a value. A search for entries deletes it, and so does a job that adds some, so the
+    /// two conflict.
+    /// </summary>
+    public TupleKey SearchKeyOf(string index) => _shared.Append("job", index, "search");
 }
 
 /// <summary>
