@@ -238,6 +238,8 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
         var carts = new TikvTable<Cart, int>($"{_queue.Name}-cart", cart => cart.Id);
         carts.MultiReference("owner", sessions, cart => cart.IsPaid ? [] : [(cart.Id % 3, cart.Id)], OnDelete.Cascade);
         carts.MultiReference("payer", sessions, cart => cart.IsPaid ? [(cart.Id % 3, cart.Id)] : []);
+        // The writer must leave the sweeps to this test.
+        TableCatalog.Of(Transactions).SweptTables[sessions.Name] = true;
         var past = DateTimeOffset.UtcNow.AddMinutes(-1);
         Session[] expired = [.. Enumerable.Range(0, 300).Select(id => new Session(id, past))];
         Session[] staying = [new(300, null), new(301, DateTimeOffset.MinValue.AddDays(30)), new(302, past.AddHours(1))];

@@ -16,6 +16,9 @@ public sealed class ExpiryTests : TableTestBase
     {
         _byToken = _sessions.UniqueIndex("token", session => session.Token);
         _byExpiry = _sessions.Expiry(session => session.Expires);
+        // This client leaves the expired records in place.
+        foreach (var table in new[] { _sessions.Name, _carts.Name })
+            TableCatalog.Of(Client).SweptTables[table] = true;
     }
 
     [Theory]
@@ -104,6 +107,72 @@ public sealed class ExpiryTests : TableTestBase
             await RefusalOfAsync(() => before.GetAsync(Client, 1));
             await sweeper.SweepAsync(default);
             Assert.Equal(1, await CountKeysAsync());
+        });
+
+    [Fact]
+    public void Write_that_sets_or_changes_a_time_without_a_kind_is_refused() =>
+        Time.Run(async () =>
+        {
+            var local = DateTime.SpecifyKind(await NowAsync() + _life, DateTimeKind.Unspecified);
+            var before = new TikvTable<Cart, int>("cart", cart => cart.Id);
+            await PutAsync(before, new Cart(1, 1, local));
+            var byExpiry = _carts.Expiry(cart => cart.Expires);
+            await ExpectAsync();
+            await byExpiry.BuildAsync(Client);
+            await ExpectAsync();
+            Assert.Equal(new Cart(1, 2, local), await _carts.GetAsync(Client, 1));
+
+            async Task ExpectAsync()
+            {
+                await RefusesAsync(t => _carts.InsertAsync(t, new(2, 1, local)));
+                await RefusesAsync(t => _carts.PutAsync(t, new(2, 1, local)));
+                await RefusesAsync(t => _carts.PutAsync(t, new(1, 1, local.AddTicks(1))));
+                await PutAsync(_carts, new Cart(1, 2, local));
+                DateTime?[] valid =
+                [
+                    null,
+                    DateTime.MinValue,
+                    DateTime.MaxValue,
+                    new(9999, 12, 31),
+                    local.ToLocalTime(),
+                ];
+                foreach (var time in valid)
+                    await PutAsync(_carts, new Cart(3, 1, time));
+            }
+
+            async Task RefusesAsync(Func<ITransaction, Task> write)
+            {
+                var error = await Assert.ThrowsAsync<InvalidRequestException>(() => Client.RunAsync(write));
+                Assert.Contains("DateTime.SpecifyKind", error.Message);
+            }
+        });
+
+    [Fact]
+    public void Program_that_writes_a_table_sweeps_it_until_its_client_is_closed() =>
+        Time.Run(async () =>
+        {
+            _carts.Reference("session", _sessions, cart => cart.Session, OnDelete.Cascade);
+            var writer = await Cluster.ConnectAsync();
+            await WriteAsync();
+            await Task.Delay(2 * _life, Time);
+            // Only the two definitions are left.
+            Assert.Equal(2, await CountKeysAsync());
+
+            await WriteAsync();
+            await writer.DisposeAsync();
+            Assert.Equal(1, await _sessions.CountAsync(Client));
+            await Task.Delay(2 * _life, Time);
+            Assert.Equal(1, await Client.CountAsync(_sessions.Schema.Keys.Records.Bounds));
+
+            async Task WriteAsync()
+            {
+                var soon = await NowAsync() + _life;
+                await writer.Transactions.RunAsync(async transaction =>
+                {
+                    await _sessions.PutAsync(transaction, new(1, "a", soon));
+                    await _carts.PutAsync(transaction, new(1, 1));
+                });
+            }
         });
 
     private async Task<DateTime> NowAsync() => (await (await Cluster.ConnectAsync()).GetClockAsync()).Time.UtcDateTime;

@@ -41,7 +41,7 @@ public sealed class RecordBatchTests : TableTestBase
     public void Deletion_holds_few_large_records(string way) =>
         Time.Run(async () =>
         {
-            await FillAsync(way == "expiry" ? new DateTime(1950, 1, 1) : null);
+            await FillAsync(way == "expiry" ? DateTime.UnixEpoch.AddYears(-20) : null);
             await (
                 way switch
                 {

@@ -34,6 +34,8 @@ public sealed class FullDiskTests : IDisposable
     {
         await RunAsync(reserveFactor: 0, async transactions =>
         {
+            // The expired records must stay until the disk is full.
+            TableCatalog.Of(transactions).SweptTables[_expiring.Name] = true;
             var notes = Enumerable.Range(0, Records).Select(id => new Note(id, $"{id}", DateTime.UnixEpoch)).ToList();
             foreach (var table in new[] { _cleared, _dropped, _expiring })
                 await transactions.RunAsync(t => table.BatchInsertAsync(t, notes));

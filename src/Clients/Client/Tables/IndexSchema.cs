@@ -237,11 +237,17 @@ internal sealed class IndexSchema(
     }
 
     /// <inheritdoc cref="EntriesOf" path="/exception"/>
-    public List<TupleKey> ValuesOf(Row row)
+    public List<TupleKey> ValuesOf(Row row) => Run(row, static (index, record) => index.ValuesOf(record));
+
+    /// <summary>Returns the time at which a record expires, with its kind; null if it never does.</summary>
+    /// <inheritdoc cref="EntriesOf" path="/exception"/>
+    public DateTime? TimeOf(Row row) => Run(row, (_, record) => (DateTime?)valuesOf(record).FirstOrDefault());
+
+    private T Run<T>(Row row, Func<IndexSchema, object, T> function)
     {
         try
         {
-            return ValuesOf(row.Record);
+            return function(this, row.Record);
         }
         catch (Exception e)
         {

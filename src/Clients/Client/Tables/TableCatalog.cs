@@ -20,6 +20,9 @@ internal sealed class TableCatalog(TxnContext context)
 
     public TransactionClient Client { get; } = new(context);
 
+    /// <summary>The names of the tables for which an <see cref="ExpirySweeper"/> runs with this client.</summary>
+    public ConcurrentDictionary<string, bool> SweptTables { get; } = [];
+
     public static TableCatalog Of(ITransactionalReader reader) =>
         ReaderHandle.Open(reader).Context.GetLayer(static own => new TableCatalog(own));
 

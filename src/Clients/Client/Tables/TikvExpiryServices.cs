@@ -9,8 +9,9 @@ namespace TiKvActors.Client;
 public static class TikvExpiryServices
 {
     /// <summary>
-    /// Deletes a table's expired records while the application runs, about every ten seconds, by the cluster's clock.
-    /// Any number of processes can do so. A record that a reference protects stays, and is logged.
+    /// Deletes a table's expired records from the application's start on, about every ten seconds. Without this, that
+    /// begins with its first write of the table. Any number of processes can do so. A record that a reference protects
+    /// stays, and is logged.
     /// </summary>
     /// <param name="table">Declares an <see cref="TikvTable{T, TKey}.Expiry(Func{T, DateTimeOffset?})"/>.</param>
     /// <param name="clientName">
@@ -32,7 +33,7 @@ public static class TikvExpiryServices
         return BackgroundLoops.Add(services, provider => new ExpirySweeper(
             provider.GetTikvClient(clientName).Transactions,
             table.Schema,
-            provider.GetRequiredService<ILoggerFactory>().CreateLogger("TiKvActors.Client.Tables")
+            provider.GetRequiredService<ILoggerFactory>().CreateLogger(ExpirySweeper.LogCategory)
         ));
     }
 }

@@ -162,8 +162,8 @@ public sealed class TikvTable<T, TKey>
         where TParentKey : notnull => DeclareReference(name, parent, parentKeys, onDelete);
 
     /// <summary>
-    /// Declares when records expire. From then on, reads and writes treat them as deleted.
-    /// <see cref="TikvExpiryServices.AddTikvExpiry"/> frees their space, for which an existing table needs
+    /// Declares when records expire. From then on, reads and writes treat them as deleted. Each client that writes the
+    /// table frees their space in the background, for which an existing table needs
     /// <see cref="TikvIndex{T}.BuildAsync"/>.
     /// </summary>
     /// <param name="expires">Returns the time. Null, or a time before the year 1900: never.</param>
@@ -175,7 +175,10 @@ public sealed class TikvTable<T, TKey>
         return Expiry(record => expires(record)?.UtcDateTime);
     }
 
-    /// <summary>Declares when records expire. A time of unspecified kind counts as UTC.</summary>
+    /// <summary>
+    /// Declares when records expire. A write that sets or changes a time of unspecified kind throws an
+    /// <see cref="InvalidRequestException"/>, unless the year is 9999. A stored one counts as UTC.
+    /// </summary>
     /// <inheritdoc cref="Expiry(Func{T, DateTimeOffset?})" path="/*[not(self::summary)]"/>
     public TikvIndex<T> Expiry(Func<T, DateTime?> expires)
     {

@@ -37,11 +37,16 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
     {
         var rules = await tables.OpenAsync(table, isDeletion: false, cancellation).ConfigureAwait(false);
         var indexes = rules.Indexes;
-        if (await tables.FindExpiryAsync(table, cancellation).ConfigureAwait(false) is { } expiry)
+        var expiry = await tables.FindExpiryAsync(table, cancellation).ConfigureAwait(false);
+        if (expiry is not null)
+        {
+            ExpirySweeper.EnsureRunning(tables.Catalog, table);
             await DeleteExpiredAsync(indexes, rows, expiry).ConfigureAwait(false);
+        }
+
+        var hasEntries = indexes.Stored.Count + indexes.Unbuilt.Count > 0;
         var needsOld =
-            op == Op.Put
-            && (indexes.Stored.Count + indexes.Unbuilt.Count > 0 || rules.Records.LacksMembers || checkOld is not null);
+            op == Op.Put && (hasEntries || expiry is not null || rules.Records.LacksMembers || checkOld is not null);
         var keys = rows.ConvertAll(row => row.Key);
         if (needsOld)
             await LockAsync(keys.Select(table.StoredKeyOf)).ConfigureAwait(false);
@@ -58,6 +63,7 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
                 var key = table.StoredKeyOf(row.Key);
                 var old = Deletes(key) ? null : found;
                 checkOld?.Invoke(old);
+                expiry?.CheckTime(row, old);
                 foreach (var unbuilt in indexes.Unbuilt.Where(index => Governs(index, old, row)))
                     await tables
                         .RefuseUnbuiltAsync(unbuilt, indexes, old is not null, cancellation)

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
 using TiKvActors.Client.Services;
 
 namespace TiKvActors.Client.Tables;
@@ -10,6 +11,8 @@ namespace TiKvActors.Client.Tables;
 internal sealed partial class ExpirySweeper(ITransactionClient transactions, TableSchema table, ILogger log)
     : IBackgroundLoop
 {
+    public const string LogCategory = "TiKvActors.Client.Tables";
+
     private static readonly TimeSpan _interval = TimeSpan.FromSeconds(10);
 
     private static readonly TimeSpan _retryInterval = TimeSpan.FromMinutes(10);
@@ -22,17 +25,30 @@ internal sealed partial class ExpirySweeper(ITransactionClient transactions, Tab
 
     private DateTime _nextRetry;
 
-    public Task RunAsync(CancellationToken stopping) =>
-        BackgroundLoops.RepeatAsync(
-            async () =>
-            {
-                await SweepAsync(stopping).ConfigureAwait(false);
-                await Task.Delay(_interval, stopping).ConfigureAwait(false);
-            },
-            e => LogFailure(table.Name, e.Message),
-            _interval,
-            stopping
-        );
+    /// <summary>The reason why the last sweep has failed; null if it has not.</summary>
+    private string? _failure;
+
+    /// <summary>
+    /// Sweeps a table until the client is closed, unless that is being done. The first sweep waits for one interval, so
+    /// a short-lived program does none.
+    /// </summary>
+    public static void EnsureRunning(TableCatalog catalog, TableSchema table)
+    {
+        if (catalog.SweptTables.ContainsKey(table.Name) || !catalog.SweptTables.TryAdd(table.Name, true))
+            return;
+        var context = catalog.Client.Context;
+        var log = context.Options.LoggerFactory?.CreateLogger(LogCategory) ?? NullLogger.Instance;
+        // The loop must not inherit the writer's span, logging scopes or TransactionScope.
+        using (ExecutionContext.SuppressFlow())
+            context.Background.Run(() => new ExpirySweeper(catalog.Client, table, log).RepeatAsync(context.Closing));
+    }
+
+    public async Task RunAsync(CancellationToken stopping)
+    {
+        TableCatalog.Of(transactions).SweptTables[table.Name] = true;
+        await TrySweepAsync(stopping).ConfigureAwait(false);
+        await RepeatAsync(stopping).ConfigureAwait(false);
+    }
 
     /// <summary>Deletes the records that have expired by now.</summary>
     /// <returns>The number of those that can't be deleted.</returns>
@@ -88,6 +104,34 @@ internal sealed partial class ExpirySweeper(ITransactionClient transactions, Tab
                 .DeleteAsync(table, rows.ConvertAll(row => row.Key), rows, isCleared: null, cancellation)
                 .ConfigureAwait(false);
             return new TableReport { Records = rows.Count };
+        }
+    }
+
+    private async Task RepeatAsync(CancellationToken stopping)
+    {
+        var time = ReaderHandle.Open(transactions).Context.Time;
+        while (true)
+        {
+            await Task.Delay(_interval, time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (stopping.IsCancellationRequested)
+                return;
+            await TrySweepAsync(stopping).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Logs a failure, unless the last sweep has had the same.</summary>
+    private async Task TrySweepAsync(CancellationToken stopping)
+    {
+        try
+        {
+            await SweepAsync(stopping).ConfigureAwait(false);
+            _failure = null;
+        }
+        catch (Exception e)
+        {
+            if (!stopping.IsCancellationRequested && e.Message != _failure)
+                LogFailure(table.Name, e.Message);
+            _failure = e.Message;
         }
     }
 
