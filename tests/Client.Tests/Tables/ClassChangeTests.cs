@@ -265,7 +265,10 @@ public sealed class ClassChangeTests : TableTestBase
             await PutAsync(new TikvTable<Tree, string>("tree", t => t.Name), new Tree("a", [new("b", [])]));
             var trees = new TikvTable<RenamedTree, string>("tree", t => t.Title);
             trees.Migration(1).Rename("name", "title");
-            Assert.Contains("deeper levels", await RefusalOfAsync(() => trees.GetAsync(Client, "a")));
+            Assert.Contains(
+                "cannot reach into a recursive type",
+                await RefusalOfAsync(() => trees.GetAsync(Client, "a"))
+            );
 
             async Task ExpectAsync(Action<TableMigration> declare, string error)
             {

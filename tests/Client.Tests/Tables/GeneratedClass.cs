@@ -1,5 +1,6 @@
 using System.Reflection;
 using System.Reflection.Emit;
+using System.Runtime.CompilerServices;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 
@@ -10,9 +11,13 @@ internal enum MemberKind
     Number,
     Text,
     Enum,
+    Time,
+    Union,
     Object,
     List,
 }
+
+public union Either<T1, T2>(T1, T2);
 
 /// <summary>
 /// A member of a generated class, or the class itself. A model holds its values as numbers under its identity, which
@@ -25,9 +30,13 @@ internal sealed record GeneratedMember(string Identity, string Name, MemberKind 
     /// <summary>The value that a migration gives a required member.</summary>
     public const int RequiredDefault = 1;
 
+    /// <summary>The JSON of a time for each value of the model.</summary>
+    private static readonly string[] _times = ["2027-03-28T02:30:00Z", "2027-03-28T02:30:00", "0001-01-01T00:00:00"];
+
     /// <summary>Those of an object, or of a list's items.</summary>
     public GeneratedMember[] Members { get; init; } = [];
 
+    /// <summary>True if the member can be neither absent nor null.</summary>
     public bool IsRequired { get; init; }
 
     /// <summary>The number of an enum's first value. It grows when a value is inserted before the others.</summary>
@@ -61,6 +70,20 @@ internal sealed record GeneratedMember(string Identity, string Name, MemberKind 
         }
     }
 
+    /// <summary>Gives the required members that are null in a model the value that a migration gives them.</summary>
+    public void Fill(JsonNode? model)
+    {
+        foreach (var owner in (model as JsonArray ?? (IEnumerable<JsonNode?>)[model]).OfType<JsonObject>())
+        {
+            foreach (var member in Members)
+            {
+                if (member.IsRequired)
+                    owner[member.Identity] ??= RequiredDefault;
+                member.Fill(owner[member.Identity]);
+            }
+        }
+    }
+
     /// <summary>Returns a copy in which one member is another, or is removed.</summary>
     public GeneratedMember Replace(GeneratedMember old, GeneratedMember? next) =>
         ReferenceEquals(this, old)
@@ -80,6 +103,8 @@ internal sealed record GeneratedMember(string Identity, string Name, MemberKind 
             (_, MemberKind.Number) => (int)model * Factor,
             (_, MemberKind.Text) => $"{model}",
             (_, MemberKind.Enum) => (int)model + Offset,
+            (_, MemberKind.Time) => _times[(int)model],
+            (_, MemberKind.Union) => (int)model % 2 == 0 ? (int)model : $"{model}",
             (JsonArray items, _) => new JsonArray([.. items.Select(ToJson)]),
             _ => new JsonObject(Members.Select(m => KeyValuePair.Create(m.Name, m.ToJson(model[m.Identity])))),
         };
@@ -87,33 +112,54 @@ internal sealed record GeneratedMember(string Identity, string Name, MemberKind 
 
     /// <summary>Returns the model's value for a scalar's JSON.</summary>
     public int ToModel(JsonNode json) =>
-        ParseNumber($"{json}") / (Kind == MemberKind.Number ? Factor : 1) - (Kind == MemberKind.Enum ? Offset : 0);
+        Kind switch
+        {
+            MemberKind.Number => ParseNumber($"{json}") / Factor,
+            MemberKind.Enum => ParseNumber($"{json}") - Offset,
+            MemberKind.Time => Math.Max(0, _times.IndexOf($"{json}")),
+            _ => ParseNumber($"{json}"),
+        };
 
     /// <summary>Accepts any text, so that the functions have results for made-up records too.</summary>
     public static int ParseNumber(string text) => int.TryParse(text, out var number) ? number : 1;
 
     public Type Compile(ModuleBuilder module)
     {
-        if (Kind is MemberKind.Number or MemberKind.Text)
-            return Kind == MemberKind.Number ? typeof(int?) : typeof(string);
-        if (Kind == MemberKind.Enum)
+        var type = Kind switch
         {
-            var values = module.DefineEnum($"E{Guid.NewGuid():N}", TypeAttributes.Public, typeof(int));
-            for (var value = -Offset; value < EnumValues; value++)
-                values.DefineLiteral($"V{value}", value + Offset);
-            return typeof(Nullable<>).MakeGenericType(values.CreateType());
-        }
+            MemberKind.Number => typeof(int),
+            MemberKind.Text => typeof(string),
+            MemberKind.Enum => CompileEnum(module),
+            MemberKind.Time => typeof(DateTime),
+            MemberKind.Union => typeof(Either<int, string>),
+            MemberKind.Object => CompileClass(module),
+            _ => typeof(List<>).MakeGenericType(CompileClass(module)),
+        };
+        return type.IsValueType && !IsRequired ? typeof(Nullable<>).MakeGenericType(type) : type;
+    }
 
+    private Type CompileEnum(ModuleBuilder module)
+    {
+        var values = module.DefineEnum($"E{Guid.NewGuid():N}", TypeAttributes.Public, typeof(int));
+        for (var value = -Offset; value < EnumValues; value++)
+            values.DefineLiteral($"V{value}", value + Offset);
+        return values.CreateType();
+    }
+
+    private Type CompileClass(ModuleBuilder module)
+    {
+        const byte NotNullable = 1;
         var builder = module.DefineType($"C{Guid.NewGuid():N}", TypeAttributes.Public);
         foreach (var member in Members)
         {
             var field = builder.DefineField(member.Name, member.Compile(module), FieldAttributes.Public);
-            if (member.IsRequired)
-                field.SetCustomAttribute(new(typeof(JsonRequiredAttribute).GetConstructor([])!, []));
+            if (!member.IsRequired)
+                continue;
+            field.SetCustomAttribute(new(typeof(JsonRequiredAttribute).GetConstructor([])!, []));
+            field.SetCustomAttribute(new(typeof(NullableAttribute).GetConstructor([typeof(byte)])!, [NotNullable]));
         }
 
-        var type = builder.CreateType();
-        return Kind == MemberKind.List ? typeof(List<>).MakeGenericType(type) : type;
+        return builder.CreateType();
     }
 }
 

@@ -35,6 +35,7 @@ public sealed partial class RandomClassChangeTests
             "Convert",
             "computed",
             "replaced",
+            "nulls are replaced",
             "migration fails",
             "older is shut out",
             "newer waits",
@@ -54,6 +55,9 @@ public sealed partial class RandomClassChangeTests
             + """ "(?<path>[^"]*)" is stored, but the class lacks it\."""
     )]
     private static partial Regex Advice { get; }
+
+    [GeneratedRegex(@"the step Add\((?<path>[^)]*)\).*replacesNull")]
+    private static partial Regex NullAdvice { get; }
 
     /// <param name="Steps">Those that the developer declares without being told.</param>
     private sealed record ClassChange(GeneratedMember Class, params Action<TableMigration>[] Steps);
@@ -86,6 +90,9 @@ public sealed partial class RandomClassChangeTests
         private readonly Random _random = new(seed);
         private readonly List<List<Action<TableMigration>>> _migrations = [];
         private readonly Dictionary<int, JsonObject> _model = [];
+
+        /// <summary>The paths whose Add says that it replaces nulls, because an error has asked for that.</summary>
+        private readonly HashSet<string> _pinned = [];
         private int _counter;
 
         /// <summary>True while the older release may be refused, because the migration has begun.</summary>
@@ -106,6 +113,7 @@ public sealed partial class RandomClassChangeTests
                 var indexed = NewMember(depth: 2) with
                 {
                     Identity = GeneratedProgram.Indexed,
+                    Kind = NextKind(isIndexed: true),
                     Offset = _random.Next(2),
                 };
                 GeneratedMember first = new("", "", MemberKind.Object)
@@ -163,10 +171,17 @@ public sealed partial class RandomClassChangeTests
 
         private T Pick<T>(IEnumerable<T> items) => _random.GetItems(items.ToArray(), 1)[0];
 
+        /// <summary>Returns a kind of scalar. The functions of the indexes need a number.</summary>
+        private MemberKind NextKind(bool isIndexed, MemberKind? except = null) =>
+            Pick(
+                Enum.GetValues<MemberKind>()
+                    .Where(k => k != except && k < (isIndexed ? MemberKind.Time : MemberKind.Object))
+            );
+
         private GeneratedMember NewMember(int depth)
         {
             var name = $"m{++_counter}";
-            var member = new GeneratedMember(name, name, (MemberKind)_random.Next(depth < 2 ? 5 : 3));
+            var member = new GeneratedMember(name, name, (MemberKind)_random.Next(depth < 2 ? 7 : 5));
             return member.IsScalar
                 ? member
                 : member with
@@ -228,8 +243,8 @@ public sealed partial class RandomClassChangeTests
                 : Pick(root.Descendants.Where(m => m.Identity != GeneratedProgram.Key));
             var isIndexed = member.Identity == GeneratedProgram.Indexed;
             var renamed = member with { Name = $"m{++_counter}" };
-            var nextKind = (MemberKind)((int)(member.Kind + 1) % 3);
-            return _random.Next(10) switch
+            var nextKind = NextKind(isIndexed, except: member.Kind);
+            return _random.Next(13) switch
             {
                 0 or 1 => new(root.Replace(member, renamed)),
                 2 when !isIndexed => Remove(root, member),
@@ -248,6 +263,10 @@ public sealed partial class RandomClassChangeTests
                     }
                 ),
                 7 when member.IsScalar => AddComputed(root, member),
+                8 or 9 or 10 when member is { IsScalar: true, IsRequired: false } && !isIndexed => Require(
+                    root,
+                    member
+                ),
                 _ => Add(root),
             };
         }
@@ -258,6 +277,12 @@ public sealed partial class RandomClassChangeTests
             var added = NewMember(depth: owner == root ? 0 : 2);
             added = added with { IsRequired = added.IsScalar && OneIn(2) };
             return new(root.Replace(owner, owner with { Members = [.. owner.Members, added] }));
+        }
+
+        private ClassChange Require(GeneratedMember root, GeneratedMember member)
+        {
+            outcomes.Add("nulls are replaced");
+            return new(root.Replace(member, member with { IsRequired = true }));
         }
 
         private ClassChange Remove(GeneratedMember root, GeneratedMember member)
@@ -307,6 +332,12 @@ public sealed partial class RandomClassChangeTests
                 if (error is null)
                     return new(change.Class, functions, program, client);
                 Assert.True(error is TableDefinitionException && steps.Count < 10, $"{error}");
+                if (NullAdvice.Match(error.Message) is { Success: true } match)
+                {
+                    Assert.True(_pinned.Add(match.Groups["path"].Value), error.Message);
+                    continue;
+                }
+
                 if (steps.Count == 0)
                     _migrations.Add(steps);
                 Assert.Contains($"table.Migration({_migrations.Count})", error.Message);
@@ -330,7 +361,10 @@ public sealed partial class RandomClassChangeTests
             switch (step)
             {
                 case "Add":
-                    return migration => migration.Add(path, _ => now.ToJson(null));
+                    return migration =>
+                        _ = _pinned.Contains(path)
+                            ? migration.Add(path, _ => now.ToJson(null), replacesNull: true)
+                            : migration.Add(path, _ => now.ToJson(null));
                 case "Convert":
                     Func<JsonNode?, JsonNode?>? back = OneIn(3) ? null : json => Convert(json, now, old!);
                     var changesIndex =
@@ -394,6 +428,7 @@ public sealed partial class RandomClassChangeTests
             record[GeneratedProgram.Indexed] ??= _random.Next(GeneratedMember.EnumValues);
             for (var edits = _random.Next(4); edits >= 0; edits--)
                 Edit(release.Class, record);
+            release.Class.Fill(record);
             if (computes)
                 _compute?.Invoke(record);
             try

@@ -216,6 +216,9 @@ public sealed class RecordShapeTests : TableTestBase
             const string Members = """
                 "":"object","id":"long","value":"list","value.*":"long"
                 """;
+            const string Details = """
+                "id.*null.*.=":"never","value.*null.*.=":"allowed","value.*as.*.=":"list"
+                """;
             var key = new TupleKey("table:box");
             await Client.RunAsync(t =>
                 t.PutAsync(key, """{"format":1,"revision":1,"key":"(long)","shape":{"members":{""" + Members + "}}}")
@@ -224,7 +227,7 @@ public sealed class RecordShapeTests : TableTestBase
             await PutAsync(Table<int[]>(), new Box<int[]>(1, [1, 1]));
             Assert.InRange(Time.GetUtcNow() - start, TimeSpan.Zero, TimeSpan.FromSeconds(1));
             Assert.Equal(
-                """{"members":{""" + Members + ""","value.*as.*.=":"list"},"addedAt":{}}""",
+                """{"members":{""" + Members + "," + Details + """},"addedAt":{}}""",
                 JsonNode.Parse((await Client.GetStringAsync(key))!)!["shape"]!.ToJsonString()
             );
             await RefusalOfAsync(() => Table<HashSet<int>>().GetAsync(Client, 1));

@@ -24,7 +24,7 @@ public sealed class TableTests : TableTestBase
             var text = string.Join('\n', pairs.Select(p => $"{TupleKey.FromBytes(p.Key)} {Format(p.Value)}".Trim()));
             Assert.Equal(
                 """
-                ("table:post") {"format":1,"revision":N,"key":"(long, long)","isPartitioned":true,"isDropping":false,"shape":{"members":{"":"object","id":"long","slug":"string","tags":"string","author":"long","tenant":"long"},"addedAt":{}},"newMembers":[],"migration":0,"requiredMigration":0,"oldestForm":0,"migrations":{},"indexes":{"slug":{"id":N,"state":"Ready","type":"(string)","isUnique":true,"isCovering":false},"tag":{"id":N,"state":"Ready","type":"(string, long)","isUnique":false,"isCovering":false},"author":{"id":N,"state":"Ready","type":"(long)","isUnique":false,"parent":"author","isCovering":false}},"children":["reply.post"],"deletionIntents":{}}
+                ("table:post") {"format":1,"revision":N,"key":"(long, long)","isPartitioned":true,"isDropping":false,"shape":{"members":{"":"object","id":"long","slug":"string","tags":"string","author":"long","tenant":"long","id.*null.*.=":"never","slug.*null.*.=":"allowed","tags.*null.*.=":"never","author.*null.*.=":"allowed","tenant.*null.*.=":"never"},"addedAt":{}},"newMembers":[],"migration":0,"requiredMigration":0,"oldestForm":0,"migrations":{},"indexes":{"slug":{"id":N,"state":"Ready","type":"(string)","isUnique":true,"isCovering":false},"tag":{"id":N,"state":"Ready","type":"(string, long)","isUnique":false,"isCovering":false},"author":{"id":N,"state":"Ready","type":"(long)","isUnique":false,"parent":"author","isCovering":false}},"children":["reply.post"],"deletionIntents":{}}
                 ("table:post", null, "by:author", 1, (3, 7))
                 ("table:post", 3, "by:slug", "figs") ((3, 7))
                 ("table:post", 3, "by:tag", "a", 7, (3, 7))
@@ -350,7 +350,7 @@ public sealed class TableTests : TableTestBase
         Assert.Equal(ids.Reverse(), backwards);
     }
 
-    private sealed record OlderPost(int Id, string Slug, int Tenant)
+    private sealed record OlderPost(int Id, string? Slug, int Tenant)
     {
         [JsonExtensionData]
         public Dictionary<string, JsonElement>? Unknown { get; init; }

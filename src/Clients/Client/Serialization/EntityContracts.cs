@@ -85,6 +85,7 @@ internal sealed class EntityContracts(IJsonTypeInfoResolver inner) : IJsonTypeIn
             // Store the collection itself: its view may be filtered, or of a class that JSON can't create.
             var direct = contract.CreateJsonPropertyInfo(type, property.Name);
             direct.AttributeProvider = property.AttributeProvider;
+            direct.IsGetNullable &= property.IsGetNullable;
             direct.Order = property.Order;
             direct.NumberHandling = property.NumberHandling;
             direct.Get = field.GetValue;

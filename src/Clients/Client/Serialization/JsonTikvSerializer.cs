@@ -18,7 +18,7 @@ public sealed class JsonTikvSerializer : ITikvSerializer
     public JsonTikvSerializer(JsonSerializerOptions options)
     {
         _options = new JsonSerializerOptions(options);
-        _options.TypeInfoResolver = Extend(options.TypeInfoResolver);
+        _options.TypeInfoResolver = Extend(options.TypeInfoResolver).WithAddedModifier(SeparateNumbersFromText);
         _options.MakeReadOnly();
     }
 
@@ -115,6 +115,21 @@ public sealed class JsonTikvSerializer : ITikvSerializer
             ? new EntityContracts(resolver ?? new DefaultJsonTypeInfoResolver())
             : JsonTypeInfoResolver.Combine(resolver).WithAddedModifier(RequireSetters);
 #pragma warning restore IL2026, IL3050
+
+    /// <summary>
+    /// Lets a union of a number and a text read its strings. The default settings also read numbers from strings, which
+    /// would make them ambiguous.
+    /// </summary>
+    private static void SeparateNumbersFromText(JsonTypeInfo contract)
+    {
+        if (contract.Kind != JsonTypeInfoKind.Union)
+            return;
+        var types = contract.UnionCases.Select(own => Nullable.GetUnderlyingType(own.CaseType) ?? own.CaseType);
+        var byKind = types.ToLookup(TypeFields.IsNumber);
+        var hasText = byKind[false].Any(type => type == typeof(string) || type.IsAssignableTo(typeof(IFormattable)));
+        if (hasText && byKind.Contains(true))
+            contract.NumberHandling ??= JsonNumberHandling.Strict;
+    }
 
     /// <summary>Without reflection, a computed getter looks the same as one whose value a read would lose.</summary>
     internal static void RequireSetters(JsonTypeInfo contract)

@@ -19,7 +19,11 @@ internal sealed class RoundTripCheck(JsonSerializerOptions options)
         + "and text must be valid UTF-16. If it need not be stored, mark it [JsonIgnore]";
 
     private const string DeclareSubclasses =
-        "list the subclasses with [JsonDerivedType(typeof(...), \"name\")] on the base type";
+        "list the subclasses with [JsonDerivedType(typeof(...), \"name\")] on the base type "
+        + "(a closed one needs only [JsonPolymorphic(InferClosedTypePolymorphism = true)])";
+
+    private const string ClassifyCases =
+        "give a union of several classes [JsonUnion(TypeClassifier = typeof(JsonUnionTypeStructuralClassifier))]";
 
     /// <summary>The members of each contract, and of each type that has none.</summary>
     private static readonly ConditionalWeakTable<object, Members> _members = [];
@@ -41,7 +45,7 @@ internal sealed class RoundTripCheck(JsonSerializerOptions options)
         {
             throw new NotSupportedException(
                 $"{contract.Type.Name} cannot be stored, because it could not be read back. "
-                    + $"Add a private constructor without parameters, {DeclareSubclasses}, "
+                    + $"Add a private constructor without parameters, {DeclareSubclasses}, {ClassifyCases}, "
                     + $"or use a [JsonConverter]. {e.Message}",
                 e
             );
@@ -82,6 +86,8 @@ internal sealed class RoundTripCheck(JsonSerializerOptions options)
         if (declared?.Type == typeof(object))
             return null;
         RuntimeHelpers.EnsureSufficientExecutionStack();
+        if (declared is { Kind: JsonTypeInfoKind.Union })
+            return CompareCases(declared.UnionDeconstructor!(value), declared.UnionDeconstructor(copy));
         if (value is IEnumerable items and not string && copy is IEnumerable copies)
             return CompareCollections(items, copies, declared);
 
@@ -99,6 +105,15 @@ internal sealed class RoundTripCheck(JsonSerializerOptions options)
         if (!type.IsValueType && !_visited.Add(value))
             return null;
         return CompareMembers(value, copy, declared is null || declared.Type == type ? declared : ContractOf(type));
+    }
+
+    private Difference? CompareCases((Type? Type, object? Value) own, (Type? Type, object? Value) copy)
+    {
+        if (own.Value is null)
+            return copy.Value is null ? null : new(Changed);
+        return own.Type == copy.Type
+            ? Compare(own.Value, copy.Value, ContractOf(own.Type!))
+            : new($"its case {own.Type?.Name} would come back as another one. Give the union a [JsonUnion] classifier");
     }
 
     /// <summary>Compares private state of .NET's own types. Locks, timers and the like hold no data.</summary>

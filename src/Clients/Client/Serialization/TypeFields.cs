@@ -17,6 +17,9 @@ internal static class TypeFields
 
     public static bool IsSystem(Type type) => $"{type.Namespace}.".StartsWith("System.", StringComparison.Ordinal);
 
+    /// <summary>Returns whether a type is a number or an enum.</summary>
+    public static bool IsNumber(Type type) => Type.GetTypeCode(type) is >= TypeCode.SByte and <= TypeCode.Decimal;
+
     /// <summary>Returns whether a property is both written and read.</summary>
     public static bool IsStored(JsonPropertyInfo property) =>
         property.Get is not null && (property.Set is not null || property.AssociatedParameter is not null);

@@ -124,9 +124,10 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
         var shape = serializer is JsonTikvSerializer json
             ? _shapes.GetOrAdd(json, own => ShapeReader.Read(ContractOf(own)))
             : null;
-        if (Codec.Newest > 0 && shape?.KindOf("") != "object")
+        if (Codec.Newest > 0 && shape?.IsAlwaysObject("") != true)
             throw new InvalidOperationException(
-                $"the migrations of table {Name} need a JsonTikvSerializer, and a class without a custom converter"
+                $"the migrations of table {Name} need a JsonTikvSerializer, "
+                    + "and a class without a custom converter, or a union of such classes"
             );
         return shape;
     }

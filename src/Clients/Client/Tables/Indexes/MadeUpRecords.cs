@@ -82,6 +82,13 @@ internal sealed class MadeUpRecords(int variant)
             JsonTypeInfoKind.Dictionary => contract.KeyType == typeof(string)
                 ? new JsonObject { ["Key"] = MakeItem() }
                 : [],
+            JsonTypeInfoKind.Union => Make(
+                TypeFields.ContractOf(
+                    contract.UnionCases[variant % contract.UnionCases.Count].CaseType,
+                    contract.Options
+                ),
+                depth + 1
+            ),
             _ => MakeScalar(contract),
         };
 

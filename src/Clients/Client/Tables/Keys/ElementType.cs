@@ -1,4 +1,5 @@
 using System.Globalization;
+using TiKvActors.Client.Serialization;
 using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Client.Tables;
@@ -91,8 +92,7 @@ internal sealed class ElementType
         return Encode(converted);
     }
 
-    private static bool IsNumber(Type type) =>
-        Type.GetTypeCode(type) is >= TypeCode.SByte and <= TypeCode.Decimal && !type.IsEnum;
+    private static bool IsNumber(Type type) => TypeFields.IsNumber(type) && !type.IsEnum;
 
     /// <summary>The double 9.99 stands for the decimal 9.99, although its exact value has many more digits.</summary>
     private static object? ChangeType(object number, Type type)

@@ -8,6 +8,11 @@ namespace TiKvActors.Client.Tables;
 /// </summary>
 internal sealed class Compatibility
 {
+    /// <summary>
+    /// Follows the stored text of a step that has replaced nulls. It shuts out releases that would read those.
+    /// </summary>
+    private const string ForNullsToo = " for nulls too";
+
     private readonly TableSchema _table;
     private readonly TableDefinition _definition;
     private readonly ITikvSerializer _serializer;
@@ -24,6 +29,9 @@ internal sealed class Compatibility
     /// members, because a stored copy of a computed value would go stale when an older program changes the record.
     /// </summary>
     private readonly HashSet<MigrationStep> _storedAdditions = [];
+
+    /// <summary>The pending steps that replace nulls which older programs may have stored.</summary>
+    private readonly HashSet<MigrationStep> _nullReplacements = [];
 
     /// <summary>Null unless the class lacks stored members.</summary>
     private readonly UnknownMembers? _unknown;
@@ -132,7 +140,10 @@ internal sealed class Compatibility
         foreach (var (path, _) in shape.Members.Where(member => member.Value == RecordShape.Opaque).ToList())
             shape.CopyFrom(_own!, path, path);
         foreach (var (number, migration) in _table.Codec.Migrations.Where(own => own.Key > _definition.Migration))
-            _definition.Migrations[number] = migration.ToString();
+            _definition.Migrations[number] = string.Join(
+                ' ',
+                migration.Steps.Select(step => _nullReplacements.Contains(step) ? $"{step}{ForNullsToo}" : $"{step}")
+            );
         _definition.Migration = _table.Codec.Newest;
         _definition.RequiredMigration = _table.Codec.Newest;
         _definition.Shape = shape;
@@ -243,9 +254,17 @@ internal sealed class Compatibility
         {
             if (codec.Migrations.GetValueOrDefault(number) is not { Steps.Count: > 0 } own)
                 return codec.MissingStepsError(number);
-            if (_definition.Migrations.TryGetValue(number, out var active) && active != own.ToString())
+            if (!_definition.Migrations.TryGetValue(number, out var active))
+                continue;
+            if (active.Replace(ForNullsToo, "") != own.ToString())
                 return $"Migration({number}) of table {_table.Name} is active as {active}, but this program declares "
                     + $"{own}: restore its steps, and put further ones into a new migration";
+            foreach (var step in own.Steps.Where(step => active.Contains($"{step}{ForNullsToo}")))
+            {
+                if (!step.ReplacesNull!(_serializer))
+                    return $"the step {step} of table {_table.Name} has replaced nulls, but with this class it would "
+                        + "keep them: declare it with replacesNull: true";
+            }
         }
 
         return null;
@@ -258,7 +277,7 @@ internal sealed class Compatibility
         {
             var subject = $"the step {step} of table {_table.Name}";
             if (shape.FindIndivisibleAround(step.Path) is { } outer)
-                return $"{subject} would miss the deeper levels of a recursive type or an option: "
+                return $"{subject} cannot reach into a recursive type, a union or an option: "
                     + $"convert \"{outer}\" as a whole";
             if (step.Kind == StepKind.Rename && shape.Overlaps(step.Path) && shape.Overlaps(step.NewPath))
                 return $"{subject} would overwrite a stored member: rename \"{step.NewPath}\" before it, "
@@ -269,6 +288,12 @@ internal sealed class Compatibility
                 _idleSteps.Add(step);
             if (step.Kind == StepKind.Add && (shape.Overlaps(step.Path) || !step.IsComputed!.Value))
                 _storedAdditions.Add(step);
+            if (
+                step.ReplacesNull?.Invoke(_serializer) == true
+                && shape.Overlaps(step.Path)
+                && !shape.ForbidsNull(step.Path)
+            )
+                _nullReplacements.Add(step);
             step.Apply(shape);
         }
 

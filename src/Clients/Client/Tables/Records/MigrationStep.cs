@@ -26,6 +26,9 @@ internal sealed record MigrationStep(StepKind Kind, string Path)
     /// <summary>Tells whether the function of an added member reads its argument; null for other steps.</summary>
     public Lazy<bool>? IsComputed { get; init; }
 
+    /// <summary>Tells whether an added member also takes the place of a null; null for other steps.</summary>
+    public Func<ITikvSerializer, bool>? ReplacesNull { get; init; }
+
     public string NewPath => RecordShape.Join(RecordShape.ParentOf(Path), NewName);
 
     /// <summary>
@@ -58,6 +61,7 @@ internal sealed record MigrationStep(StepKind Kind, string Path)
                     break;
                 case StepKind.Add:
                     shape.AddedAt.Remove(path);
+                    shape.Remove(RecordShape.Join(path, RecordShape.Null));
                     break;
                 case StepKind.Remove:
                     shape.Remove(path);
@@ -132,7 +136,7 @@ internal sealed record MigrationStep(StepKind Kind, string Path)
     private void Change(JsonObject owner, ITikvSerializer serializer)
     {
         var name = RecordShape.JsonNameOf(Path);
-        if (Kind == StepKind.Add && !owner.ContainsKey(name))
+        if (Kind == StepKind.Add && owner[name] is null && (!owner.ContainsKey(name) || ReplacesNull!(serializer)))
             owner[name] = Function!(owner, serializer);
         if (Kind == StepKind.Add || !owner.TryGetPropertyValue(name, out var value))
             return;

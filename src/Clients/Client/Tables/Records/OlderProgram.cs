@@ -21,6 +21,9 @@ internal sealed class OlderProgram(RecordShape stored, RecordShape written)
                 && items.All(item => Rewrite(item, itemPath, isConverted)),
             (JsonObject entries, "dictionary") => entries.All(entry => Rewrite(entry.Value, itemPath, isConverted)),
             (JsonObject owner, "object") => RewriteMembers(owner, path, isConverted),
+            (JsonObject owner, RecordShape.Union) when isConverted => stored
+                .CasesOf(path)
+                .Exists(unionCase => stored.Fits(unionCase, owner)),
             _ => true,
         };
     }

@@ -6,8 +6,9 @@ namespace TiKvActors.Client.Tables;
 /// The members of a table's records, at any depth, as a class declares them or as a definition stores them.
 /// <para>
 /// A path joins JSON names with dots, and the record itself has the empty one. Besides names, it can contain
-/// <c>*</c> for the items of a list or the values of a dictionary, <c>[$type=dog]</c> for a derived type, and
-/// <c>=Open</c> for a value of an enum. Within names, these signs are percent-encoded: <c>odata%2Etype</c>.
+/// <c>*</c> for the items of a list or the values of a dictionary, <c>[$type=dog]</c> for a derived type,
+/// <c>[$case=Dog]</c> for a case of a union, and <c>=Open</c> for a value of an enum. Within names, these signs are
+/// percent-encoded: <c>odata%2Etype</c>.
 /// </para>
 /// <para>
 /// A <i>detail</i>, such as <c>tags.*as</c>, says more about its parent. A shape that lacks one matches any value.
@@ -37,6 +38,18 @@ internal sealed class RecordShape
 
     /// <summary>The detail of an object that always has a derived type.</summary>
     public const string Abstract = "*abstract";
+
+    /// <summary>
+    /// The detail that says whether a member can be null. The stored one is that of the member's first class, because
+    /// programs with that class may still run after a later one has allowed null.
+    /// </summary>
+    public const string Null = "*null";
+
+    public const string Allowed = "allowed";
+
+    public const string Never = "never";
+
+    public const string Union = "union";
 
     public const string Set = "set";
 
@@ -113,6 +126,10 @@ internal sealed class RecordShape
 
     public string? KindOf(string path, string detail) => KindOf(Join(path, detail));
 
+    /// <summary>Returns whether a member exists, and can be null in none of the types that have it.</summary>
+    public bool ForbidsNull(string path) =>
+        Find(path) is [_, ..] found && found.TrueForAll(member => KindOf(member, Null) == Never);
+
     /// <summary>Returns a path if it exists, and those that name the same JSON in derived types.</summary>
     public List<string> Find(string path) => [.. Members.Keys.Where(other => Covers(path, other))];
 
@@ -120,14 +137,15 @@ internal sealed class RecordShape
     public bool Overlaps(string path) => Members.Keys.Any(other => Covers(path, other) || Covers(other, path));
 
     /// <summary>
-    /// Returns the outermost recursive object or option that contains a member; null if there is none. No path reaches
-    /// all of its JSON.
+    /// Returns the outermost recursive object, option or union that contains a member; null if there is none. No path
+    /// reaches exactly its JSON.
     /// </summary>
     public string? FindIndivisibleAround(string path) =>
         Members
             .Where(member => member.Value.StartsWith(Recursive, StringComparison.Ordinal))
             .Select(member => AncestorOf(member.Key, DistanceOf(member.Value)))
             .Concat(Members.Where(member => member.Value == Option).Select(member => ParentOf(member.Key)))
+            .Concat(Members.Where(member => member.Value == Union).Select(member => member.Key))
             .Where(ancestor => ancestor != path && IsWithin(path, ancestor))
             .MinBy(ancestor => ancestor.Length);
 

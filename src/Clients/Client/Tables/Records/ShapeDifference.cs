@@ -38,7 +38,11 @@ internal sealed class ShapeDifference
     /// </summary>
     public List<ShapeConflict> FindConflicts()
     {
-        var conflicts = FindChangedKinds().Concat(FindReplacedVariants()).Concat(FindReplacedMembers());
+        var conflicts = FindChangedKinds()
+            .Concat(FindReplacedVariants())
+            .Concat(FindMisreadCases())
+            .Concat(FindReplacedMembers())
+            .Concat(FindForbiddenNulls());
         return [.. conflicts.Select(Widen)];
     }
 
@@ -49,13 +53,13 @@ internal sealed class ShapeDifference
         {
             RecordShape.Enum => "long",
             RecordShape.EnumByName => "string",
-            "object" or "list" or "dictionary" or null => "JsonNode",
+            "object" or "list" or "dictionary" or RecordShape.Union or null => "JsonNode",
             _ when kind.StartsWith(RecordShape.Recursive, StringComparison.Ordinal) => "JsonNode",
             _ => kind,
         };
 
     private static ShapeConflict Add(string path, string reason) =>
-        new(path, $"{Quote(path)} {reason}, but older records lack it", $".Add({Quote(path)}, _ => …)");
+        new(path, $"{Quote(path)} {reason}", $".Add({Quote(path)}, _ => …)");
 
     /// <summary>Returns whether two members are in one object, or in a type and one that derives from it.</summary>
     private static bool AreSiblings(string path, string other) =>
@@ -108,6 +112,8 @@ internal sealed class ShapeDifference
     {
         foreach (var (path, kind) in Own.Members.Where(member => HasSameParent(member.Key)))
         {
+            if (RecordShape.NameOf(path) == RecordShape.Null)
+                continue;
             var stored = Stored.KindOf(path) ?? kind;
             var isNameOfKey = RecordShape.IsEnumValue(path) && RecordShape.IsDetail(path);
             var subject = RecordShape.NameOf(path) == RecordShape.As ? RecordShape.ParentOf(path) : path;
@@ -130,6 +136,22 @@ internal sealed class ShapeDifference
                 yield return Convert(path, $"{Quote(path)} is stored as {Stored.KindOf(path)}, but the class lacks it");
         }
     }
+
+    private IEnumerable<ShapeConflict> FindMisreadCases()
+    {
+        foreach (var path in Added.Concat(Missing).Where(UnionShapes.IsCase))
+        {
+            var other = Own.Has(path) ? Stored.FindLookalike(Own, path) : Own.FindLookalike(Stored, path);
+            if (other is not null)
+                yield return Convert(path, $"a class that lacks {Quote(path)} reads it as {Quote(other)}");
+        }
+    }
+
+    private IEnumerable<ShapeConflict> FindForbiddenNulls() =>
+        Own
+            .Members.Keys.Where(path => Own.KindOf(path, RecordShape.Null) == RecordShape.Never)
+            .Where(path => Stored.KindOf(path, RecordShape.Null) == RecordShape.Allowed)
+            .Select(path => Add(path, "can no longer be null, but may be in older records"));
 
     private IEnumerable<ShapeConflict> FindReplacedMembers()
     {
@@ -158,9 +180,9 @@ internal sealed class ShapeDifference
         foreach (var path in absent)
         {
             if (Own.Has(path, RecordShape.Required))
-                yield return Add(path, "is required");
+                yield return Add(path, "is required, but older records lack it");
             else if (_defaults.Exists(member => RecordShape.Covers(member.Path, path) && member.Varies.Value))
-                yield return Add(path, "has a default that differs at each read");
+                yield return Add(path, "has a default that differs at each read, but older records lack it");
         }
     }
 

@@ -46,6 +46,8 @@ internal sealed class ShapeReader
             Visit(path, depth, TypeFields.ContractOf(contract.ElementType!, contract.Options), converter: null);
         else if (_ancestors.TryGetValue(type, out var ancestorDepth))
             _shape.Members[path] = $"{RecordShape.Recursive}{depth - ancestorDepth}";
+        else if (contract.Kind == JsonTypeInfoKind.Union)
+            VisitUnion(path, depth, contract);
         else
             VisitContainer(path, depth, contract);
     }
@@ -65,6 +67,16 @@ internal sealed class ShapeReader
             _ when type.Name.EndsWith("Set`1", StringComparison.Ordinal) => RecordShape.Set,
             _ when type.Name.EndsWith("Stack`1", StringComparison.Ordinal) => "stack",
             _ => KindOfCollection(type.BaseType),
+        };
+
+    /// <summary>Returns the kind of JSON value that a case of a union has.</summary>
+    private static string TokenOf(JsonTypeInfo contract) =>
+        contract.Kind switch
+        {
+            JsonTypeInfoKind.Enumerable => "list",
+            not JsonTypeInfoKind.None => "object",
+            _ when contract.Type == typeof(bool) => "bool",
+            _ => TypeFields.IsNumber(contract.Type) ? "number" : "text",
         };
 
     private static string TextOfKey(object key, JsonSerializerOptions options)
@@ -127,6 +139,27 @@ internal sealed class ShapeReader
             _details[PathOfValue(path, TextOfKey(Enum.ToObject(type, number), contract.Options))] = $"{number}";
     }
 
+    private void VisitUnion(string path, int depth, JsonTypeInfo contract)
+    {
+        _shape.Members[path] = RecordShape.Union;
+        _ancestors.Add(contract.Type, depth);
+        var cases = contract.UnionCases.Select(own => TypeFields.ContractOf(own.CaseType, contract.Options));
+        foreach (var group in cases.GroupBy(TokenOf))
+        {
+            // A case that its kind of JSON identifies can change its type as a member can, such as from int to long.
+            var isNamed = group.Key == "object" || group.Count() > 1;
+            foreach (var own in group)
+                Visit(
+                    UnionShapes.PathOfCase(path, isNamed ? own.Type.Name : group.Key),
+                    depth + 1,
+                    own,
+                    converter: null
+                );
+        }
+
+        _ancestors.Remove(contract.Type);
+    }
+
     private void VisitContainer(string path, int depth, JsonTypeInfo contract)
     {
         if (contract.Kind != JsonTypeInfoKind.Object)
@@ -181,6 +214,9 @@ internal sealed class ShapeReader
                 continue;
             if (property.IsRequired)
                 _details[RecordShape.Join(member, RecordShape.Required)] = "";
+            _details[RecordShape.Join(member, RecordShape.Null)] = property.IsGetNullable
+                ? RecordShape.Allowed
+                : RecordShape.Never;
             // The type of a member with a custom converter need not have a contract.
             var type = Nullable.GetUnderlyingType(property.PropertyType) ?? property.PropertyType;
             if (property.CustomConverter is { } converter && !(type.IsEnum && IsBuiltIn(converter)))

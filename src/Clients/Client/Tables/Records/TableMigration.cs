@@ -41,7 +41,10 @@ public sealed class TableMigration
         return Add(new(StepKind.Rename, path) { NewName = newName });
     }
 
-    /// <summary>Gives a member a value in the records that lack it.</summary>
+    /// <summary>
+    /// Gives a member a value in the records that lack it. If the class doesn't let it be null, that includes those in
+    /// which it is null.
+    /// </summary>
     /// <param name="value">
     /// Gets the object that contains the member. If it reads that, the member stays computed until the migration is
     /// active: a write that gives it another value is refused.
@@ -49,21 +52,18 @@ public sealed class TableMigration
     /// <inheritdoc cref="Rename" path="/exception"/>
     public TableMigration Add<TValue>(string path, Func<JsonObject, TValue> value)
     {
-        ArgumentNullException.ThrowIfNull(value);
-        var isComputed = new Lazy<bool>(() => ReadsArgument(value));
-        ConditionalWeakTable<ITikvSerializer, byte[]> constants = [];
-        return Add(new(StepKind.Add, path) { Function = Compute, IsComputed = isComputed });
-
-        JsonNode? Compute(JsonNode? owner, ITikvSerializer serializer)
-        {
-            // Comparing with the first result also finds a clock that is too coarse to differ between two calls.
-            if (!isComputed.Value)
-                RequireSame(path, constants.GetOrAdd(serializer, _ => Run([])), Run([]));
-            return JsonNode.Parse(RequireSame(path, Run(owner!.AsObject()), Run(owner.AsObject())));
-
-            byte[] Run(JsonObject argument) => serializer.Serialize(value(argument));
-        }
+        var position = Steps.Count;
+        ConditionalWeakTable<ITikvSerializer, StrongBox<bool>> known = [];
+        return AddMember(path, value, serializer =>
+            known.GetOrAdd(serializer, own => new(ForbidsNull(position, own))).Value
+        );
     }
+
+    /// <summary>Gives a member a value in the records that lack it, whatever the class says about null.</summary>
+    /// <param name="replacesNull">True if a record in which the member is null gets the value too.</param>
+    /// <inheritdoc cref="Add{TValue}(string, Func{JsonObject, TValue})" path="/*[not(self::summary)]"/>
+    public TableMigration Add<TValue>(string path, Func<JsonObject, TValue> value, bool replacesNull) =>
+        AddMember(path, value, _ => replacesNull);
 
     /// <summary>Discards the values of a member.</summary>
     /// <inheritdoc cref="Rename" path="/exception"/>
@@ -115,6 +115,46 @@ public sealed class TableMigration
         {
             return true;
         }
+    }
+
+    private TableMigration AddMember<TValue>(
+        string path,
+        Func<JsonObject, TValue> value,
+        Func<ITikvSerializer, bool> replacesNull
+    )
+    {
+        ArgumentNullException.ThrowIfNull(value);
+        var isComputed = new Lazy<bool>(() => ReadsArgument(value));
+        ConditionalWeakTable<ITikvSerializer, byte[]> constants = [];
+        return Add(
+            new(StepKind.Add, path)
+            {
+                Function = Compute,
+                IsComputed = isComputed,
+                ReplacesNull = replacesNull,
+            }
+        );
+
+        JsonNode? Compute(JsonNode? owner, ITikvSerializer serializer)
+        {
+            // Comparing with the first result also finds a clock that is too coarse to differ between two calls.
+            if (!isComputed.Value)
+                RequireSame(path, constants.GetOrAdd(serializer, _ => Run([])), Run([]));
+            return JsonNode.Parse(RequireSame(path, Run(owner!.AsObject()), Run(owner.AsObject())));
+
+            byte[] Run(JsonObject argument) => serializer.Serialize(value(argument));
+        }
+    }
+
+    /// <summary>Returns whether a step's member reaches the class, at most renamed, and can't be null there.</summary>
+    private bool ForbidsNull(int position, ITikvSerializer serializer)
+    {
+        var shape = _table.ShapeFor(serializer)!.Copy();
+        var migrations = _table.Codec.Migrations.Values.SkipWhile(migration => migration != this);
+        foreach (var later in migrations.SelectMany(migration => migration.Steps).Skip(position + 1).Reverse())
+            later.Inverse?.Apply(shape);
+        shape.Separate(Steps[position].Path);
+        return shape.ForbidsNull(Steps[position].Path);
     }
 
     private byte[] RequireSame(string path, byte[] result, byte[] other) =>

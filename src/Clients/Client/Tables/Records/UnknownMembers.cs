@@ -8,7 +8,11 @@ namespace TiKvActors.Client.Tables;
 /// </summary>
 internal sealed class UnknownMembers(IEnumerable<string> missingPaths, RecordShape stored)
 {
-    private readonly HashSet<string> _names = [.. missingPaths.Select(RecordShape.JsonNameOf)];
+    /// <summary>The paths of the objects that have an unknown member, by its name.</summary>
+    private readonly ILookup<string, string> _owners = missingPaths.ToLookup(
+        RecordShape.JsonNameOf,
+        RecordShape.ParentOf
+    );
 
     private readonly HashSet<string> _discriminators =
     [
@@ -36,7 +40,7 @@ internal sealed class UnknownMembers(IEnumerable<string> missingPaths, RecordSha
             return old.GetPath();
         foreach (var (name, value) in old)
         {
-            if (_names.Contains(name) && !known.ContainsKey(name) && !next.ContainsKey(name))
+            if (BelongsTo(next, name) && !known.ContainsKey(name) && !next.ContainsKey(name))
                 next[name] = value?.DeepClone();
             else if (CarryOver(value, known[name], next[name]) is { } path)
                 return path;
@@ -84,5 +88,9 @@ internal sealed class UnknownMembers(IEnumerable<string> missingPaths, RecordSha
             _ => false,
         };
 
-    private bool IsUnknown(string name) => _names.Contains(name) || _discriminators.Contains(name);
+    /// <summary>The member of one case of a union would make the object of another one unreadable.</summary>
+    private bool BelongsTo(JsonObject next, string name) =>
+        _owners[name].Any(owner => !UnionShapes.IsCase(owner) || stored.Fits(owner, next));
+
+    private bool IsUnknown(string name) => _owners.Contains(name) || _discriminators.Contains(name);
 }
