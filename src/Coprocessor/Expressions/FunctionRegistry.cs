@@ -18,6 +18,7 @@ internal sealed class FunctionRegistry
         Casts.AddTo(this);
         StringFunctions.AddTo(this);
         TimeFunctions.AddTo(this);
+        UnixTimeFunctions.AddTo(this);
         TimeCasts.AddTo(this);
         DateArithmetic.AddTo(this);
         JsonFunctions.AddTo(this);

@@ -51,6 +51,7 @@ internal static class TimeFunctions
         table.Add("DateDiff", DatumKind.Time, (a, b) =>
             a.Time.LacksMonthOrDay || b.Time.LacksMonthOrDay ? Datum.Null : a.Time.DayNumber - b.Time.DayNumber
         );
+        table.Add("TimestampDiff", TimestampDiff);
         table.Add("DateFormatSig", call =>
             call.Map(DatumKind.Time, DatumKind.String, (t, format) => Format(t.Time, format, call.EvalContext))
         );
@@ -98,6 +99,40 @@ internal static class TimeFunctions
     private static Datum DateOf(SqlTime? time) =>
         time is { Year: <= SqlCalendar.MaxYear } valid ? valid.Date : Datum.Null;
 
+    private static Evaluator TimestampDiff(FunctionCall call)
+    {
+        if (call[0].Constant is not { } name || IntervalUnit.Of($"{name}") is not { IsCompound: false } unit)
+            throw UnsupportedRequestException.Malformed("the unit of TIMESTAMPDIFF is compound, or no constant");
+        var first = call.Argument(1, DatumKind.Time);
+        var second = call.Argument(2, DatumKind.Time);
+        return row =>
+        {
+            var from = first(row);
+            var to = second(row);
+            if (from.IsNull || to.IsNull)
+                return Datum.Null;
+            // TiDB reports both dates.
+            var areDays = IsDay(from.Time, call.EvalContext) & IsDay(to.Time, call.EvalContext);
+            return areDays ? CountUnits(unit, from.Time, to.Time) : Datum.Null;
+        };
+    }
+
+    /// <summary>Returns the number of whole units from one time to another.</summary>
+    private static long CountUnits(IntervalUnit unit, SqlTime from, SqlTime to)
+    {
+        var microseconds = MicrosecondsOf(to.DayNumber, to) - MicrosecondsOf(from.DayNumber, from);
+        if (!unit.CountsMonths)
+            return microseconds / unit.Fields[0];
+        var months = 12L * (to.Year - from.Year) + to.Month - from.Month;
+        var rest = MicrosecondsOf(to.Day, to) - MicrosecondsOf(from.Day, from);
+        if (Math.Sign(months) == -Math.Sign(rest))
+            months -= Math.Sign(months);
+        return months / unit.Fields[0];
+
+        static long MicrosecondsOf(int days, SqlTime time) =>
+            days * TimeSpan.MicrosecondsPerDay + time.TimeOfDay.TotalMicroseconds;
+    }
+
     /// <summary>TiDB and TiKV clamp the result silently. MySQL warns.</summary>
     private static Datum MakeTime(Int128 hour, long minute, double second, int fsp)
     {
@@ -120,7 +155,7 @@ internal static class TimeFunctions
         return _ => value;
     }
 
-    private static Datum Format(SqlTime time, Datum format, EvalContext context)
+    public static Datum Format(SqlTime time, Datum format, EvalContext context)
     {
         // Dates without a month or day follow TiDB. MySQL formats them, and TiKV reports them all.
         if (format.Bytes is [(byte)'0'])
