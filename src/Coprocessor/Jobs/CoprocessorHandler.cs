@@ -42,15 +42,9 @@ internal abstract class CoprocessorHandler
     /// <param name="limit">Measuring stops when the result exceeds this. The plan must not be parsed then.</param>
     public static long MeasurePlan(long type, ByteString data, long limit = long.MaxValue)
     {
-        var message = type switch
-        {
-            DagType => DAGRequest.Descriptor,
-            AnalyzeType => AnalyzeReq.Descriptor,
-            _ => ChecksumRequest.Descriptor,
-        };
         try
         {
-            return ProtobufMeter.Of(message).Measure(data.Span, limit, MaxDepth, keepsUnknownFields: false);
+            return MeterOf(type).Measure(data.Span, limit, MaxDepth, keepsUnknownFields: false);
         }
         catch (InvalidDataException)
         {
@@ -75,6 +69,8 @@ internal abstract class CoprocessorHandler
         budget.BeginPlan(data.Length);
         try
         {
+            if (type is DagType or AnalyzeType or ChecksumType)
+                PlanFields.Check(MeterOf(type), data.Span, MaxDepth);
             using var input = CodedInputStream.CreateWithLimits(
                 new MemoryStream(data.ToByteArray()),
                 int.MaxValue,
@@ -106,7 +102,7 @@ internal abstract class CoprocessorHandler
                 _ => throw new UnsupportedRequestException($"coprocessor requests of type {type} are not supported"),
             };
         }
-        catch (InvalidProtocolBufferException)
+        catch (Exception e) when (e is InvalidProtocolBufferException or InvalidDataException)
         {
             // The parser reports both causes by this exception, with advice that is meant for programmers.
             throw Unparsable();
@@ -136,6 +132,16 @@ internal abstract class CoprocessorHandler
     /// <summary>Returns the response's data, once the job is drained.</summary>
     /// <param name="elapsed">The time that the work has taken.</param>
     public abstract ByteString Finish(TimeSpan elapsed);
+
+    private static ProtobufMeter MeterOf(long type) =>
+        ProtobufMeter.Of(
+            type switch
+            {
+                DagType => DAGRequest.Descriptor,
+                AnalyzeType => AnalyzeReq.Descriptor,
+                _ => ChecksumRequest.Descriptor,
+            }
+        );
 
     private static UnsupportedRequestException Unparsable() =>
         new($"an expression is nested more than {MaxDepth} levels deep, or the request is damaged");

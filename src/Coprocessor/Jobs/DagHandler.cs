@@ -142,6 +142,8 @@ internal sealed class DagHandler : CoprocessorHandler
             { Projection: { } projection } => new ProjectionExecutor([.. projection.Exprs.Select(Of)], _context),
             // A limit for each partition of a window function only saves work: TiDB applies it again.
             { Limit.PartitionBy.Count: > 0 } or { TopN.PartitionBy.Count: > 0 } => new RowExecutor(input, _context),
+            // So does a limit on an index of prefixes, which must keep all rows with the last prefix: TiDB sorts them.
+            { Limit.TruncateKeyExpr.Count: > 0 } => new RowExecutor(input, _context),
             { Limit: { } limit } => new LimitExecutor(input, limit.Limit_, _context),
             { TopN: { } top } => new TopNExecutor(
                 input,

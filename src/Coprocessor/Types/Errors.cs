@@ -48,5 +48,5 @@ internal sealed class UnsupportedRequestException(string message) : Exception(me
     public static UnsupportedRequestException Malformed(string what) => new($"malformed plan or row: {what}");
 
     public static UnsupportedRequestException Unsupported(string what) =>
-        new($"the store does not implement {what}, which TiDB 8.5 never asks for");
+        new($"the store does not implement {what}, which TiDB 8.5.3 never asks for");
 }

@@ -55,6 +55,15 @@ internal sealed class ProtobufMeter
 
     public static ProtobufMeter Of(MessageDescriptor message) => _meters.GetOrAdd(message, static m => new(m));
 
+    /// <summary>Returns whether the parser knows a tag.</summary>
+    /// <param name="nested">The meter of the field's type; null unless that is a message.</param>
+    public bool HasField(int tag, out ProtobufMeter? nested)
+    {
+        var field = _fieldsByTag.GetValueOrDefault(tag);
+        nested = field is { Type: FieldType.Message } ? field.Meter : null;
+        return field is not null;
+    }
+
     /// <summary>Returns the memory of the parsed message's objects, in addition to one copy of its bytes.</summary>
     /// <param name="limit">
     /// The meter stops as soon as the result exceeds this. Every field counts, so this also limits the time.
