@@ -247,7 +247,7 @@ internal sealed class PdState
         On<AddBackupScheduleRequest, BackupScheduleResponse>(_backups.Add);
         On<ChangeBackupScheduleRequest, BackupScheduleResponse>(_backups.Update);
         On<ListBackupSchedulesRequest, ListBackupSchedulesResponse>(_backups.List);
-        _logBackups = new LogBackupTable(_cluster, _keyspaces, _safePoints, _versions);
+        _logBackups = new LogBackupTable(_cluster, _keyspaces, _safePoints, _versions, _locations);
         On<CreateLogBackupRequest, LogBackupResponse>(_logBackups.Create);
         On<ChangeLogBackupRequest, LogBackupResponse>(_logBackups.Update);
         On<ListLogBackupsRequest, ListLogBackupsResponse>(_logBackups.List);

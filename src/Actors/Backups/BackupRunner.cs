@@ -53,6 +53,9 @@ internal sealed class BackupRunner : UntypedActor
             case StopLogBackup order:
                 _ = _logBackups.GetValueOrDefault(order.Name)?.CancelAsync();
                 break;
+            case FlushLogBackups order:
+                _client?.FlushLogBackups(order.Timestamp);
+                break;
             case LogBackupEnded ended:
                 _logBackups.Remove(ended.Name);
                 Context.Parent.Tell(ended);

@@ -46,6 +46,9 @@ internal interface IBackupClient
     /// <summary>Runs a log backup task until it is cancelled or fails.</summary>
     Task RunLogBackupAsync(LogBackupRecord task, Action<LogBackupProgress> report, CancellationToken cancellationToken);
 
+    /// <summary>Makes the running log backup tasks write a checkpoint once they have reached a timestamp.</summary>
+    void FlushLogBackups(ulong timestamp);
+
     /// <summary>Aborts an import unless it is committed, unfences its ranges, and removes it.</summary>
     Task FinishImportAsync(Import import, CancellationToken cancellationToken);
 }

@@ -484,6 +484,10 @@ internal static class LogMessages
             reason
         );
 
+    /// <remarks>The task catches up when the cluster runs again. See docs/operating/log-backup.md.</remarks>
+    public static void LogBackupNotFlushed(this ILoggingAdapter log, string name) =>
+        log.Warning("TKA472 The node stops although the log of task {Task} lacks the latest changes", name);
+
     /// <remarks>See docs/operating/backup.md#copies-of-a-cluster.</remarks>
     public static void HistoriesDiverged(this ILoggingAdapter log, string location, string name) =>
         log.Warning(

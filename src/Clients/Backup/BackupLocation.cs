@@ -242,24 +242,35 @@ public sealed class BackupLocation : IDisposable
         foreach (var name in await ListLogNamesAsync(cancellation))
         {
             backups ??= await ListAsync(cancellation);
-            try
-            {
-                var log = LogOf(name, key: null);
-                var read = await log.ReadSegmentsAsync(cancellation);
-                if (read.Segments.Count + read.Problems.Count == 0)
-                    continue;
-                var segments = await log.WithoutLossesAsync(read.Segments, cancellation);
-                logs.Add(
-                    new RestoreWindowFinder(name, segments, read.Problems, backups) { EndProblem = read.EndProblem }
-                );
-            }
-            catch (BackupException e)
-            {
-                logs.Add(new RestoreWindowFinder(name, [], [e.Message], backups));
-            }
+            if (await ReadLogAsync(name, key: null, backups, cancellation) is { } log)
+                logs.Add(log);
         }
 
         return logs;
+    }
+
+    /// <param name="key">Without it, the loss of a data file of an encrypted log goes unnoticed.</param>
+    /// <returns>Null if there is no such log.</returns>
+    internal async Task<RestoreWindowFinder?> ReadLogAsync(
+        string name,
+        BackupKey? key,
+        IReadOnlyList<BackupInfo> backups,
+        CancellationToken cancellation
+    )
+    {
+        try
+        {
+            var log = LogOf(name, key);
+            var read = await log.ReadSegmentsAsync(cancellation);
+            if (read.Segments.Count + read.Problems.Count == 0)
+                return null;
+            var segments = await log.WithoutLossesAsync(read.Segments, cancellation);
+            return new RestoreWindowFinder(name, segments, read.Problems, backups) { EndProblem = read.EndProblem };
+        }
+        catch (BackupException e)
+        {
+            return new RestoreWindowFinder(name, [], [e.Message], backups);
+        }
     }
 
     /// <param name="name">Null for the newest complete backup.</param>

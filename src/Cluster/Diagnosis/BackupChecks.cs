@@ -130,7 +130,7 @@ internal static class BackupChecks
             not LogBackupStatus.Types.State.Failing when unrestorable is not null => Warning(
                     CheckNames.Backups,
                     $"the end of the log of task {name} can't be restored",
-                    "check that all PD nodes share the location. If files are lost, pause and resume the task"
+                    "check that all PD nodes share the location. If files are lost, a running task takes a new full backup"
                 )
                 .Quoting(unrestorable),
             LogBackupStatus.Types.State.Paused => Found(

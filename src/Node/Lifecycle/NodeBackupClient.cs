@@ -16,6 +16,8 @@ namespace TiKvActors.Node.Lifecycle;
 /// <param name="address">Returns host:port of the node's actor protocol.</param>
 internal sealed class NodeBackupClient(Func<TikvClient> createClient, Func<string> address) : IBackupClient
 {
+    private ulong _flushTo;
+
     public async Task<IReadOnlyList<StoredBackup>> ListAsync(string location, CancellationToken cancellationToken)
     {
         using var opened = BackupLocation.Open(location);
@@ -126,10 +128,13 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient, Func<strin
             await new LogBackupJob(new BulkClient(client), location, task, key, report)
             {
                 ProbeAsync = token => ProbeAsync(task.Spec.ToPlace(), token),
+                FlushTo = () => Volatile.Read(ref _flushTo),
             }
                 .RunAsync(cancellationToken)
                 .ConfigureAwait(false);
     }
+
+    public void FlushLogBackups(ulong timestamp) => Volatile.Write(ref _flushTo, timestamp);
 
     public async Task FinishImportAsync(Import import, CancellationToken cancellationToken)
     {
@@ -155,17 +160,40 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient, Func<strin
             Diverged = { diverged },
             Missing = { order.Expected.Except(good) },
         };
-        var logs =
-            order.LogBackups.Count > 0 ? await opened.ReadLogsAsync(cancellationToken).ConfigureAwait(false) : [];
+        var losses = new List<LogLoss>();
         foreach (var task in order.LogBackups)
         {
             var name = LogFiles.NameOf(task, task.Progress.LogNumber);
-            var log = logs.Find(log => log.Name == name);
+            var key = BackupKey.FromSource(task.Spec.KeyFile, task.Spec.KeyVariable);
+            var log = await opened.ReadLogAsync(name, key, all, cancellationToken).ConfigureAwait(false);
+            var from = await FindRestorableFromAsync(task, log, cancellationToken).ConfigureAwait(false);
+            if (from == 0 || from > task.Progress.RestorableFrom)
+                losses.Add(new LogLoss(task.Spec.Name, task.Progress.RestorableFrom, from));
             if (await CheckEndAsync(task, log, cancellationToken).ConfigureAwait(false) is { } problem)
                 status.Unrestorable.Add(task.Spec.Name, $"log {name}: {problem}");
         }
 
-        return new LocationChecked(order.Location, folders, status);
+        return new LocationChecked(order.Location, folders, status) { Losses = losses };
+    }
+
+    /// <summary>Returns the earliest timestamp from which files lead to a task's checkpoint; 0 if none do.</summary>
+    private async Task<ulong> FindRestorableFromAsync(
+        LogBackupRecord task,
+        RestoreWindowFinder? log,
+        CancellationToken cancellationToken
+    )
+    {
+        if (log?.Intervals() is not [.., var last] || last.To < task.Progress.Checkpoint)
+            return 0;
+        foreach (var backup in log.BasesIn(last))
+        {
+            if (
+                await CheckFilesAsync(task.Spec.ToPlace(), backup.Name, cancellationToken).ConfigureAwait(false) is null
+            )
+                return backup.Timestamp;
+        }
+
+        return 0;
     }
 
     /// <summary>Returns why a task's checkpoint can't be restored; null if all files for it are there.</summary>

@@ -175,6 +175,10 @@ internal sealed class TikvNode : IAsyncDisposable
         var sessions = SessionSettings.Read(_system.Settings.Config);
         actors.AddActor(WatchEndpoint.Props(CreateClient, sessions.MaxResponseBytes), WatchEndpoint.Name);
 
+        CoordinatedShutdown
+            .Get(_system)
+            .AddTask(CoordinatedShutdown.PhaseBeforeClusterShutdown, "tikv-log-backups", FlushLogsIfStoppingAsync);
+
         // By this phase of a shutdown, leaders and PD have moved to other nodes, so clients no longer need the ports.
         CoordinatedShutdown
             .Get(_system)
@@ -378,6 +382,12 @@ internal sealed class TikvNode : IAsyncDisposable
         await _stop.CancelAsync().ConfigureAwait(false);
         await Task.WhenAny(Ended).ConfigureAwait(false);
     }
+
+    /// <summary>An application's actor system may shut down without a call of <see cref="StopAsync"/>.</summary>
+    private Task<Done> FlushLogsIfStoppingAsync() =>
+        Tikv.Get(_system).KeepsData && (_stop.IsCancellationRequested || _factory is null)
+            ? new LogBackupFlush(_system).RunAsync()
+            : Task.FromResult(Done.Instance);
 
     private async Task<Done> ClosePortsIfStoppingAsync()
     {

@@ -53,7 +53,15 @@ internal sealed record LocationChecked(string Location, IReadOnlyList<string> Fo
 {
     /// <summary>Why the probes have failed; empty if they have passed, and null if none was due.</summary>
     public string? Unshared { get; init; }
+
+    /// <summary>The tasks whose logs can restore less than they have reported. Set only with a status.</summary>
+    public IReadOnlyList<LogLoss> Losses { get; init; } = [];
 }
+
+/// <summary>Says that files of a task's log or full backups are gone.</summary>
+/// <param name="Reported">The timestamp from which the task has reported its checkpoint to be restorable.</param>
+/// <param name="RestorableFrom">The timestamp from which it is; 0 if it can't be restored.</param>
+internal sealed record LogLoss(string Name, ulong Reported, ulong RestorableFrom);
 
 /// <summary>
 /// Asks to run a log backup task from its checkpoint. The node reports <see cref="LogBackupEnded"/> in any case.
@@ -61,6 +69,9 @@ internal sealed record LocationChecked(string Location, IReadOnlyList<string> Fo
 internal sealed record RunLogBackup(LogBackupRecord LogBackupTask) : BackupDirective;
 
 internal sealed record StopLogBackup(string Name) : BackupDirective;
+
+/// <summary>Asks all log backup tasks for a checkpoint as soon as they have reached a timestamp.</summary>
+internal sealed record FlushLogBackups(ulong Timestamp) : BackupDirective;
 
 internal sealed record LogBackupProgressed(string Name, LogBackupProgress Progress);
 

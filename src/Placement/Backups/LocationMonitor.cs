@@ -27,6 +27,19 @@ internal sealed class LocationMonitor(ClusterInfo cluster, TimelineTable timelin
         return CompletedBy(schedule).FirstOrDefault(run => !missing.Contains(run.Name));
     }
 
+    /// <returns>Null unless the last check has refuted what the task still reports.</returns>
+    public LogLoss? FindLoss(LogBackupRecord task) =>
+        _locations
+            .GetValueOrDefault(task.Spec.Location)
+            ?.Losses.FirstOrDefault(loss =>
+                loss.Name == task.Spec.Name && loss.Reported == task.Progress.RestorableFrom
+            );
+
+    /// <summary>Makes a check read the manifests of a location, unless one that began after a time has.</summary>
+    /// <returns>True if one has.</returns>
+    public bool EnsureReadAfter(string location, long time) =>
+        _locations.TryGetValue(location, out var entry) && entry.EnsureReadAfter(time);
+
     public List<CheckLocation> TakeOrders(
         IReadOnlyCollection<BackupScheduleRecord> schedules,
         IReadOnlyCollection<LogBackupRecord> logBackups,
@@ -48,6 +61,7 @@ internal sealed class LocationMonitor(ClusterInfo cluster, TimelineTable timelin
             var mustRead = wall >= entry.ReadAt || !expected.SequenceEqual(entry.Expected);
             entry.Expected = expected;
             entry.ListAt = long.MaxValue;
+            entry.BeganAt = wall;
             orders.Add(
                 new CheckLocation(location, cluster.Id, timeline.Read(), expected, mustRead ? null : entry.Folders)
                 {
@@ -85,6 +99,12 @@ internal sealed class LocationMonitor(ClusterInfo cluster, TimelineTable timelin
 
     private sealed class Entry
     {
+        /// <summary>When the last check began that has read the manifests.</summary>
+        private long _lastReadAt;
+
+        /// <summary>When the last check began.</summary>
+        public long BeganAt { get; set; }
+
         /// <summary>When the next check is due; never while one is running.</summary>
         public long ListAt { get; set; }
 
@@ -99,6 +119,17 @@ internal sealed class LocationMonitor(ClusterInfo cluster, TimelineTable timelin
 
         public BackupLocationStatus? Status { get; private set; }
 
+        public IReadOnlyList<LogLoss> Losses { get; private set; } = [];
+
+        public bool EnsureReadAfter(long time)
+        {
+            if (_lastReadAt > time)
+                return true;
+            if (ListAt != long.MaxValue)
+                ListAt = ReadAt = 0;
+            return false;
+        }
+
         public void Note(LocationChecked report, long wall)
         {
             ListAt = wall + ListIntervalMillis;
@@ -109,7 +140,12 @@ internal sealed class LocationMonitor(ClusterInfo cluster, TimelineTable timelin
             {
                 var hasFailed = found.Error.Length > 0;
                 // A directory gets its manifest after it has appeared, so a change is read twice.
-                var readsAgain = hasFailed || found.Unrestorable.Count > 0 || !report.Folders.SequenceEqual(Folders);
+                var readsAgain =
+                    hasFailed
+                    || found.Unrestorable.Count + report.Losses.Count > 0
+                    || !report.Folders.SequenceEqual(Folders);
+                _lastReadAt = BeganAt;
+                Losses = hasFailed ? Losses : report.Losses;
                 ReadAt = readsAgain ? wall : wall + ReadIntervalMillis;
                 Folders = report.Folders;
                 Status = hasFailed ? new BackupLocationStatus(Status ?? found) { Error = found.Error } : found;

@@ -19,7 +19,8 @@ internal sealed class LogBackupTable(
     ClusterInfo cluster,
     KeyspaceTable keyspaces,
     SafePointTable safePoints,
-    ClusterVersionTable versions
+    ClusterVersionTable versions,
+    LocationMonitor locations
 )
 {
     private const int MaxTasks = 16;
@@ -35,6 +36,12 @@ internal sealed class LogBackupTable(
     private readonly Dictionary<string, long> _running = [];
     private readonly Dictionary<string, long> _retryAt = [];
 
+    /// <summary>The loss for which each task was last restarted. A task checks its files when it starts.</summary>
+    private readonly Dictionary<string, LogLoss> _restartedFor = [];
+
+    /// <summary>The timestamp of a flush that the node has yet to be told of; 0 if none.</summary>
+    private ulong _flushTo;
+
     public IReadOnlyCollection<LogBackupRecord> All => _logBackups.Values;
 
     /// <summary>The tasks that still run, although they were paused or removed.</summary>
@@ -43,19 +50,24 @@ internal sealed class LogBackupTable(
     public void List(ListLogBackupsRequest request, PdCall<ListLogBackupsResponse> call)
     {
         call.Response.Stopping.AddRange(Stopping);
+        if (request.FlushTo != 0)
+            _flushTo = request.FlushTo;
+        foreach (var task in All.Where(task => request.CheckedAfter != 0 && task.Progress.RestorableFrom != 0))
+            call.Response.IsChecking |= !locations.EnsureReadAfter(task.Spec.Location, request.CheckedAfter);
         call.Response.LogBackups.AddRange(
-            All.Select(task => new LogBackupStatus
-            {
-                Record = task,
-                LagMillis = LagOf(task, call.Wall),
-                State = task switch
+            All.Select(WithLoss)
+                .Select(task => new LogBackupStatus
                 {
-                    { IsPaused: true } => State.Paused,
-                    { Progress.Error.Length: > 0 } => State.Failing,
-                    { Progress.RestorableFrom: 0 } => State.Starting,
-                    _ => State.Running,
-                },
-            })
+                    Record = task,
+                    LagMillis = LagOf(task, call.Wall),
+                    State = task switch
+                    {
+                        { IsPaused: true } => State.Paused,
+                        { Progress.Error.Length: > 0 } => State.Failing,
+                        { Progress.RestorableFrom: 0 } => State.Starting,
+                        _ => State.Running,
+                    },
+                })
         );
     }
 
@@ -98,6 +110,7 @@ internal sealed class LogBackupTable(
     public void Update(ChangeLogBackupRequest request, PdCall<LogBackupResponse> call)
     {
         _retryAt.Remove(request.Name);
+        _restartedFor.Remove(request.Name);
         if (!_logBackups.TryGetValue(request.Name, out var task))
             call.Fail(ErrorType.EntryNotFound, $"there is no log backup task named {request.Name}");
         else if (request.Change is Change.Pause or Change.Resume)
@@ -111,12 +124,21 @@ internal sealed class LogBackupTable(
             call.FailInvalid($"{(int)request.Change} is not a change of a log backup task");
     }
 
-    /// <summary>Returns the log backup tasks that the node has to stop, and those that it has to start.</summary>
+    /// <summary>Returns what the node has to stop, flush and start.</summary>
     public IReadOnlyList<BackupDirective> TakeOrders(long wall)
     {
         List<BackupDirective> orders = [.. Stopping.Select(name => new StopLogBackup(name))];
+        if (_flushTo != 0)
+            orders.Add(new FlushLogBackups(_flushTo));
+        _flushTo = 0;
         foreach (var (name, task) in _logBackups)
         {
+            if (locations.FindLoss(task) is { RestorableFrom: 0 } loss && _restartedFor.GetValueOrDefault(name) != loss)
+            {
+                _restartedFor[name] = loss;
+                orders.Add(new StopLogBackup(name));
+            }
+
             if (!task.IsPaused && wall >= _retryAt.GetValueOrDefault(name) && _running.TryAdd(name, task.CreatedAt))
                 orders.Add(new RunLogBackup(task));
         }
@@ -174,6 +196,19 @@ internal sealed class LogBackupTable(
             _logBackups[changed.Name] = task;
         else
             _logBackups.Remove(changed.Name);
+    }
+
+    /// <summary>Returns a task's record with only the times that its files can still restore.</summary>
+    private LogBackupRecord WithLoss(LogBackupRecord task)
+    {
+        if (locations.FindLoss(task) is not { } loss)
+            return task;
+        var corrected = task.Clone();
+        corrected.Progress.RestorableFrom = loss.RestorableFrom;
+        // A later beginning may be the work of the task itself, which is deleting what has expired.
+        if (loss.RestorableFrom == 0)
+            corrected.Progress.NoteLostFiles();
+        return corrected;
     }
 
     private LogBackupRecord? FindRunning(string name) =>

@@ -165,6 +165,8 @@ public sealed class BackupAttemptTests
             CancellationToken cancellationToken
         ) => throw new NotSupportedException();
 
+        public void FlushLogBackups(ulong timestamp) => throw new NotSupportedException();
+
         public Task FinishImportAsync(Import import, CancellationToken cancellationToken) =>
             throw new InvalidOperationException("a backup must not finish an import");
     }

@@ -156,6 +156,51 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
         Assert.Null(await client.Admin.LogBackups.GetAsync(name));
     }
 
+    /// <param name="folder">The pattern of the directory that loses its files.</param>
+    [Theory]
+    [InlineData("*@log/rows", true)]
+    [InlineData("*Z", false)]
+    public async Task Status_notices_a_lost_file_and_the_task_takes_a_new_full_backup(string folder, bool isEncrypted)
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        await CommitAsync(client, ("a", "in the full backup"));
+        string[] key = isEncrypted ? ["--encryption-key-file", WriteFile("key", new string('7', 64))] : [];
+        await cluster.RunAsync(0, ["backup", "log", "start", $"{Location}", name, "--keyspace", name, .. key]);
+        await CommitAsync(client, ("k", "in the log"));
+        var lost = await client.Admin.GetTimestampAsync();
+        await ReachesPresentAsync(client, name);
+        var parts = folder.Split('/');
+        var directory = Path.Combine([Directory.GetDirectories($"{Location}", parts[0]).Single(), .. parts[1..]]);
+
+        File.Delete(Directory.GetFiles(directory, "*.rows").Single());
+
+        Assert.Contains($"task {name} has a gap", (await cluster.RunAsync(0, "backup", "log", "status")).Error);
+        Assert.NotInRange((await client.Admin.LogBackups.GetAsync(name))!.RestorableFrom, 1ul, lost);
+        await ReachesPresentAsync(client, name);
+        await client.Admin.LogBackups.RemoveAsync(name);
+        await cluster.RunAsync(0, ["backup", "compare", $"{Location}", "--to", "latest", .. key]);
+    }
+
+    [Theory]
+    [Trait("Tier", "Full")]
+    [InlineData(1)]
+    [InlineData(3)]
+    public async Task Log_has_the_last_commit_before_a_clean_stop(int stores)
+    {
+        ulong committed;
+        await using (var source = await PlaygroundProcess.StartAsync($"--ephemeral --stores {stores}"))
+        {
+            await source.RunAsync(0, "backup", "log", "start", $"{Location}");
+            await CommitAsync(source.Client, ("k", "last"));
+            committed = await source.Client.Admin.GetTimestampAsync();
+            Assert.Equal(0, await source.TerminateAsync());
+        }
+
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        await cluster.RunAsync(0, "restore", $"{Location}", $"--to={committed}", "--keyspace=DEFAULT", "--into", name);
+        Assert.Equal([("k", "last")], await ScanTransactionalAsync(client));
+    }
+
     [ProgramFact("mkfifo")]
     public async Task Removal_waits_until_the_log_backup_has_stopped()
     {

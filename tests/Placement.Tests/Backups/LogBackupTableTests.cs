@@ -66,6 +66,28 @@ public sealed class LogBackupTableTests
         Assert.IsType<RunLogBackup>(Assert.Single(Orders()));
     }
 
+    /// <param name="restorableFrom">What the check of the files finds; the task has reported 5.</param>
+    [Theory]
+    [InlineData(0ul, 1)]
+    [InlineData(7ul, 0)]
+    public void Missing_files_narrow_the_window_and_restart_a_task_once_if_none_is_left(
+        ulong restorableFrom,
+        int restarts
+    )
+    {
+        var progress = new LogBackupProgress { Checkpoint = Report(minutesAgo: 1), RestorableFrom = 5 };
+        _pd.Process<ResponseHeader>(new LogBackupProgressed("log", progress));
+        Assert.Single(_pd.State.TakeLocationChecks(_pd.Wall));
+        var found = new LocationChecked(_spec.Location, [], new()) { Losses = [new("log", 5, restorableFrom)] };
+
+        _pd.Process<ResponseHeader>(found);
+
+        Assert.Equal(restorableFrom, Status.Record.Progress.RestorableFrom);
+        Assert.Equal(restarts, Orders().Concat(Orders()).OfType<StopLogBackup>().Count());
+        _pd.Process<ResponseHeader>(new LogBackupProgressed("log", new(progress) { RestorableFrom = 9 }));
+        Assert.Equal(9ul, Status.Record.Progress.RestorableFrom);
+    }
+
     [Fact]
     public void New_log_backup_ignores_the_reports_of_a_removed_one_with_its_name()
     {

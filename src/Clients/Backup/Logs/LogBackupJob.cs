@@ -53,6 +53,9 @@ internal sealed class LogBackupJob(
     /// <summary>Returns why the PD nodes don't share the location; null if none objects.</summary>
     public Func<CancellationToken, Task<string?>> ProbeAsync { get; init; } = _ => Task.FromResult<string?>(null);
 
+    /// <summary>Returns a timestamp at which a checkpoint is due, however recent the last one is; 0 if none.</summary>
+    public Func<ulong> FlushTo { get; init; } = () => 0;
+
     /// <summary>Runs until it is cancelled or fails.</summary>
     public async Task RunAsync(CancellationToken cancellation)
     {
@@ -223,7 +226,9 @@ internal sealed class LogBackupJob(
             writer ??= NewWriter(mark);
             await writer.AppendAsync(update.Changes, cancellation);
             var isEarly = written?.Elapsed < _checkpointInterval && _progress.RestorableFrom <= _progress.Checkpoint;
-            var isDue = update.Kind == UpdateKind.Progress && !isEarly;
+            var flushTo = FlushTo();
+            var isFlushDue = _progress.Checkpoint < flushTo && flushTo <= mark;
+            var isDue = update.Kind == UpdateKind.Progress && (!isEarly || isFlushDue);
             if (!isDue && !isWaiting)
                 continue;
             var change = await imports.CheckAsync(mark, cancellation);
@@ -288,10 +293,7 @@ internal sealed class LogBackupJob(
         Report(progress =>
         {
             if (from == 0 && progress.RestorableFrom != 0)
-            {
-                progress.GapEnd = progress.Checkpoint;
-                progress.GapReason = "files of the log or of its full backup were lost";
-            }
+                progress.NoteLostFiles();
             progress.RestorableFrom = from;
         });
 

@@ -7,6 +7,7 @@ using TiKvActors.Client;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Commands.Backups;
 
@@ -16,7 +17,7 @@ internal sealed class LogBackupCommand(CommonOptions common)
     private const string DefaultName = "log";
 
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(250);
-    private static readonly TimeSpan _maxFinalWait = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _maxWait = TimeSpan.FromSeconds(30);
 
     public Command Create() =>
         new(
@@ -89,7 +90,8 @@ internal sealed class LogBackupCommand(CommonOptions common)
         WithAction(
             new Command(
                 "status",
-                "List the log backups, with their lag and restorable times\n\nExample: tkv backup log status"
+                "Check the files of the log backups, and list their lag and restorable times\n\n"
+                    + "Example: tkv backup log status"
             ),
             (_, _, _, _) => Task.CompletedTask
         );
@@ -130,6 +132,7 @@ internal sealed class LogBackupCommand(CommonOptions common)
         common.WithClient(command, async (client, parsed, output, cancellation) =>
         {
             await run(client, parsed, output, cancellation);
+            await CheckFilesAsync(client, output, cancellation);
             Print(
                 output,
                 await client.Admin.LogBackups.ListAsync(cancellation),
@@ -137,17 +140,50 @@ internal sealed class LogBackupCommand(CommonOptions common)
             );
         });
 
+    /// <summary>Waits until PD's node has looked for lost files, so that the tasks report true windows.</summary>
+    private static async Task CheckFilesAsync(TikvClient client, Output output, CancellationToken cancellation)
+    {
+        var now = TimestampLayout.Physical((long)await client.Admin.GetTimestampAsync(cancellation));
+        var waited = Stopwatch.StartNew();
+        while ((await AskAsync(client, new() { CheckedAfter = now }, cancellation)).IsChecking)
+        {
+            if (waited.Elapsed > _maxWait)
+            {
+                output.Alert(
+                    "PD's node is still checking the files, so the restorable times are as of an earlier check"
+                );
+                return;
+            }
+
+            await Task.Delay(_pollInterval, cancellation);
+        }
+    }
+
+    private static Task<ListLogBackupsResponse> AskAsync(
+        TikvClient client,
+        ListLogBackupsRequest request,
+        CancellationToken cancellation
+    ) =>
+        client.Connection.AskPdAsync<ListLogBackupsResponse>(
+            "listing the log backup tasks",
+            request.Clone,
+            cancellation
+        );
+
     /// <summary>Lets a healthy log backup task write what was committed until now, and removes it.</summary>
     private static async Task RemoveAsync(TikvClient client, string name, Output output, CancellationToken cancellation)
     {
         var now = await client.Admin.GetTimestampAsync(cancellation);
         var info = await FindAsync(client.Admin.LogBackups, name, cancellation);
+        await AskAsync(client, new() { FlushTo = now }, cancellation);
         var waited = Stopwatch.StartNew();
-        while (info.State == LogBackupState.Running && info.Checkpoint < now && waited.Elapsed < _maxFinalWait)
+        while (info.State == LogBackupState.Running && info.Checkpoint < now && waited.Elapsed < _maxWait)
         {
             await Task.Delay(_pollInterval, cancellation);
             info = await FindAsync(client.Admin.LogBackups, name, cancellation);
         }
+        await CheckFilesAsync(client, output, cancellation);
+        info = await FindAsync(client.Admin.LogBackups, name, cancellation);
         await client.Admin.LogBackups.RemoveAsync(name, cancellation);
         output.Message(
             $"removed log backup task {name}; restorable: {WindowOf(info, await client.GetClockAsync(cancellation))}"
