@@ -439,6 +439,12 @@ internal abstract record LatchedDecision
     internal sealed record SetFlashback(ulong StartTs) : LatchedDecision;
 
     /// <summary>
+    /// Ends an import in the region. Refused if the import may have written rows that one of the request's steps has
+    /// missed.
+    /// </summary>
+    internal sealed record Unfence(Fence Fence) : LatchedDecision;
+
+    /// <summary>
     /// Waits for the lock of another transaction. The request decides again when the lock is released.
     /// </summary>
     /// <param name="StartTs">The start timestamp of the transaction that waits.</param>

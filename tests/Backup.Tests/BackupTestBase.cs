@@ -36,6 +36,10 @@ public abstract class BackupTestBase : RowTestBase, IDisposable
     protected static IProgress<TransferProgress> AtStart(Func<Task> action) =>
         new Interludes(new([action]), minKeys: 0);
 
+    /// <summary>Returns a progress that holds a job for an action once it has processed a number of keys.</summary>
+    protected static IProgress<TransferProgress> AfterKeys(long keys, Func<Task> action) =>
+        new Interludes(new([action]), keys);
+
     /// <summary>Cancels a job after its first page of rows.</summary>
     protected static async Task InterruptAsync(Func<IProgress<TransferProgress>, CancellationToken, Task> job)
     {

@@ -53,8 +53,8 @@ public sealed class ImportApi
         );
 
     /// <summary>
-    /// Deletes what an import has written, and unfences its ranges. The old versions of keys that were deleted there
-    /// before the import are gone, too. If the import is still running, it fails.
+    /// Deletes what an import has written, and unfences its ranges. A flashback can still bring back the keys that were
+    /// deleted there before the import. If the import is still running, it fails.
     /// </summary>
     /// <returns>False if there is no such import.</returns>
     /// <exception cref="BackupException">

@@ -81,7 +81,11 @@ internal sealed class PeerRequestDispatcher : ITxnSchedulerHost
             case WriteRequest write:
                 Proposals.AddPending(write);
                 if (write.IsImport)
+                {
+                    Scheduler.NoteImportedRows();
                     Scheduler.NoteWriteRecords(write.Mutations);
+                }
+
                 if (write.IsImport || !Scheduler.WaitsForLatch(write))
                     Proposer.AddToBatch(write, write.Mutations, write.Bytes);
                 break;
@@ -200,6 +204,8 @@ internal sealed class PeerRequestDispatcher : ITxnSchedulerHost
     bool ITxnSchedulerHost.IsTransferring => _raft.IsTransferring;
 
     bool ITxnSchedulerHost.IsSplitting => Proposals.RangeChanges > 0;
+
+    bool ITxnSchedulerHost.HasUncommitted => Proposer.OpenBatch.Count > 0 || _raft.CommittedIndex < _raft.LastIndex;
 
     bool ITxnSchedulerHost.MayRefuseNextEntry => Proposer.MayRefuseNextEntry;
 

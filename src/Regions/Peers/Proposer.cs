@@ -115,6 +115,7 @@ internal sealed class Proposer(
     public ProposeResult ProposeIngestion(SstUploadRequest request, ImportedFiles files, RangeDeletion? ingestion)
     {
         scheduler.NoteUnknownWrites(request.CommitTs);
+        scheduler.NoteImportedRows();
         var command = new AdminRequest { CmdType = AdminCmdType.IngestFiles, Ingestion = ingestion };
         var result = raft.Propose(replica.Encode(command), requiredTerm: files.Term, files.ToByteString());
         if (result.Accepted && ingestion is not null)

@@ -27,6 +27,9 @@ internal interface ITxnSchedulerHost
     /// </summary>
     bool IsSplitting { get; }
 
+    /// <summary>True if there are writes in the open batch or in the log that a read may not see yet.</summary>
+    bool HasUncommitted { get; }
+
     /// <summary>True if an unapplied entry, such as a split or a merge, may make the appliers refuse the next one.</summary>
     bool MayRefuseNextEntry { get; }
 

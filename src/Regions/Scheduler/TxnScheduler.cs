@@ -57,6 +57,9 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
         /// <summary>Whether rows were ingested that the step may not have seen. They take no latches.</summary>
         public bool MayMissIngestion { get; set; }
 
+        /// <summary>Whether an import may have written rows into the fenced region that a step has not seen.</summary>
+        public bool MayMissImport { get; set; }
+
         public LatchedDecision.Write? Proposed { get; set; }
 
         /// <summary>Keys whose locks the step deletes.</summary>
@@ -94,7 +97,7 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
     /// <summary>Starts a request, which the peer has checked.</summary>
     public void Submit(LatchedRequest request)
     {
-        _latched.Add(request, new LatchedState());
+        _latched.Add(request, new LatchedState { MayMissImport = region.HasUncommitted });
         Latch(request);
     }
 
@@ -184,6 +187,13 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
             case LatchedDecision.SetFlashback flashback:
                 region.ProposeOpenBatch();
                 region.Propose(request, FlashbackCommand(flashback.StartTs), state.Term);
+                break;
+            case LatchedDecision.Unfence when state.MayMissImport:
+                EndStep(request, RegionErrors.StaleCommand("the aborted import is still writing"));
+                break;
+            case LatchedDecision.Unfence unfence:
+                var unfencing = new AdminRequest { CmdType = AdminCmdType.FenceRegion, Fence = unfence.Fence };
+                region.Propose(request, new RaftCmdRequest { AdminRequest = unfencing }, state.Term);
                 break;
         }
     }
@@ -283,6 +293,13 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
             foreach (var row in PackedRow.All(mutation.PutRows.Rows.Span))
                 store.ProposedWrites.Add(row.Key);
         }
+    }
+
+    /// <summary>Called before the rows of an import are proposed, and when another leader may propose some.</summary>
+    public void NoteImportedRows()
+    {
+        foreach (var state in _latched.Values)
+            state.MayMissImport = true;
     }
 
     /// <inheritdoc cref="CommitTsCalculator.NoteUnknownWrites"/>
@@ -532,6 +549,7 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
             requests.Add(request);
         }
 
+        NoteImportedRows();
         ForgetLockWaits();
         _timestampWaits.TakeAll();
         _rangeDeletions.Clear();

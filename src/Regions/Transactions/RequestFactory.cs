@@ -190,7 +190,9 @@ internal sealed class RequestFactory(
                     new FindDuplicates(m, at.Deadline, at.Scope)
                 ),
                 Of<FenceRegionRequest>(KeyKind.Unknown, FenceRegion.Check, (m, at) =>
-                    new FenceRegion(m, at.Deadline, at.Scope)
+                    m is { KeepsHistory: true, Kind: KeyKind.Transactional, Fence.Change: Fence.Types.Change.Discard }
+                        ? new TxnRequest(m, new DiscardImport(m.Fence.ImportId), at.Deadline, at.Scope)
+                        : new FenceRegion(m, at.Deadline, at.Scope)
                 ),
                 new(
                     typeof(ImportRowsRequest),

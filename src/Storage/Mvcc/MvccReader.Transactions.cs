@@ -160,6 +160,29 @@ internal sealed partial class MvccReader
         }
     }
 
+    /// <summary>Finds the first key in [start, end) that has a record below a timestamp.</summary>
+    /// <inheritdoc cref="FindKeys"/>
+    public (List<ByteString> Keys, ByteString? Last) FindWrittenBefore(
+        ByteString start,
+        ByteString end,
+        ulong timestamp,
+        int maxSteps
+    )
+    {
+        return FindKeys(start, end, CountOlder, limit: 1, maxSteps);
+
+        int CountOlder(IRangeCursor cursor, byte[] key)
+        {
+            for (; VersionSeeker.IsAt(cursor, key); cursor.Next())
+            {
+                if (MvccKeys.TimestampOf(cursor.Key) < timestamp)
+                    return 1;
+            }
+
+            return 0;
+        }
+    }
+
     /// <param name="count">
     /// Returns how much a key adds to the total that is limited; 0 if the key is not wanted. May move the cursor, at
     /// most to the next key.

@@ -104,7 +104,7 @@ public sealed class ImportTests(SharedPlayground cluster) : BackupTestBase
 
         Assert.Contains("another program has aborted", failure.Message);
         Assert.Equal([("outside", "left")], await ScanTransactionalAsync(client));
-        await Assert.ThrowsAsync<SnapshotTooOldException>(() => older.GetAsync("k100"));
+        Assert.Null(await older.GetAsync("k100"));
     }
 
     [Theory]

@@ -43,6 +43,53 @@ public sealed class UnfinishedImportTests(SharedPlayground cluster) : BackupTest
     }
 
     [Fact]
+    public async Task Aborted_restore_leaves_the_history_that_a_flashback_needs()
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        await FillAsync(client, KeyKinds.Transactional);
+        await client.Backups.CreateAsync(Location, new() { Keyspace = name });
+        // The first region has no history. The last one has a long value that is newer than the backup.
+        await client.Admin.Regions.SplitAsync(["a", "k001"], Protocol.KeyKind.Transactional);
+        await CommitAsync(client, Rows.Select(row => (row.Key, (string?)null)));
+        (string, string?)[] newer = [("k002", new string('n', 1000)), ("z", "newer")];
+        await CommitAsync(client, newer);
+        var beforeMistake = await client.Admin.GetTimestampAsync();
+        await CommitAsync(client, ("k002", null), ("z", null));
+        await InterruptAsync(
+            (progress, stop) =>
+                client.Backups.RestoreAsync(Location, new() { Progress = progress, BytesPerSecond = SmallPages }, stop)
+        );
+
+        await AbortAsync(client);
+
+        Assert.Empty(await ScanTransactionalAsync(client));
+        await client.Backups.FlashbackAsync("", "", beforeMistake);
+        Assert.Equal(newer!, await ScanTransactionalAsync(client));
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Abort_deletes_more_rows_beside_a_history_than_one_request_does()
+    {
+        const int Count = 150_000;
+        var (_, client) = await cluster.CreateKeyspaceAsync();
+        await CommitAsync(client, ("k000007", "old"));
+        using var older = await client.Transactions.SnapshotAsync();
+        await CommitAsync(client, ("k000007", null));
+        var rows = AsyncEnumerable.Range(0, Count).Select(i => new RawKeyValue($"k{i:000000}", "v"));
+        using var stop = new CancellationTokenSource();
+        var options = new BulkLoadOptions { Transactional = true, Progress = AfterKeys(Count, stop.CancelAsync) };
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() =>
+            client.Imports.LoadAsync(rows, options, stop.Token)
+        );
+
+        await AbortAsync(client);
+
+        Assert.Empty(await ScanTransactionalAsync(client));
+        Assert.Equal("old"u8.ToArray(), await older.GetAsync("k000007"));
+    }
+
+    [Fact]
     [Trait("Tier", "Full")]
     public async Task Log_of_the_cluster_continues_during_an_import_and_gets_its_rows_when_it_is_committed()
     {

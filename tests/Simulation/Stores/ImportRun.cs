@@ -103,8 +103,10 @@ internal sealed class ImportRun
         var foreignKey = KeyOf($"t2-{round.Id}");
         var foreignPut = IsRaw && _world.Chance(0.4) ? TryPutAsync(foreignKey) : Task.FromResult(false);
         Count(await FillAsync(round));
+        var aborted = round.Ending == Change.Discard ? KeepWritingAsync(round) : Task.CompletedTask;
         await FenceAsync(round, round.Ending, _end);
         round.HasEnded = true;
+        await aborted;
 
         var isAcknowledged = await foreignPut;
         var rows = await ExportAsync(importId: 0);
@@ -135,6 +137,16 @@ internal sealed class ImportRun
 
         round.IsCommitted = _world.Chance(0.5);
         return round.IsCommitted ? "committed" : "discarded";
+    }
+
+    /// <summary>Acts as a job that doesn't know yet that its import was aborted.</summary>
+    private async Task KeepWritingAsync(Round round)
+    {
+        while (!round.HasEnded && _world.Chance(0.85))
+        {
+            var key = _world.Pick(_keys);
+            await (_world.Chance(0.7) ? (Task)TryAsync(key, Write(round, key)) : TryUploadAsync(round, [key]));
+        }
     }
 
     private async Task<int> PutAsync(Round round, ByteString key)
@@ -305,6 +317,7 @@ internal sealed class ImportRun
         new()
         {
             Kind = _space.Kind,
+            KeepsHistory = _world.Chance(0.7),
             Fence = new Fence { ImportId = round.Id, Change = change },
         };
 

@@ -164,6 +164,10 @@ internal sealed class BulkClient(TikvClient client)
                             {
                                 null => null,
                                 FlashbackToVersionResponse { ResumeKey: { IsEmpty: false } resumeKey } => resumeKey,
+                                // An empty key would end the walk, so the first region continues at the next key.
+                                FenceRegionResponse { IsUnfinished: true } => start.IsEmpty
+                                    ? KeyRanges.After(start)
+                                    : start,
                                 _ => end,
                             };
                         }

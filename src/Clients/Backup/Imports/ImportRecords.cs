@@ -103,7 +103,7 @@ internal sealed class ImportRecords(BulkClient cluster)
             : null;
 
     public Task CloseAsync(Import import, CancellationToken cancellation) =>
-        FenceAsync(import, Fence.Types.Change.Close, cancellation);
+        FenceAsync(import, Fence.Types.Change.Close, keepsHistory: false, cancellation);
 
     /// <summary>
     /// Unfences the regions of an import that is committed or aborted, and removes its record, which it returns.
@@ -117,9 +117,14 @@ internal sealed class ImportRecords(BulkClient cluster)
             { State: ImportState.Aborted } => Fence.Types.Change.Discard,
             _ => throw new InvalidOperationException($"import {import.Id} is neither committed nor aborted"),
         };
+        // Once GC has passed the import's id, no flashback can use the older versions.
+        var keepsHistory =
+            change == Fence.Types.Change.Discard
+            && !import.HadNoHistory
+            && (await cluster.Admin.Gc.GetStateAsync(cancellation)).TxnSafePoint < import.Id;
         var keepalive = new AdvanceImportRequest { Id = import.Id, State = import.State };
         await Concurrently.KeepAliveAsync(
-            stop => FenceAsync(import, change, stop),
+            stop => FenceAsync(import, change, keepsHistory, stop),
             KeepaliveInterval,
             () => AdvanceAsync(keepalive, cancellation),
             cancellation
@@ -132,13 +137,19 @@ internal sealed class ImportRecords(BulkClient cluster)
         return import;
     }
 
-    private Task FenceAsync(Import import, Fence.Types.Change change, CancellationToken cancellation) =>
+    private Task FenceAsync(
+        Import import,
+        Fence.Types.Change change,
+        bool keepsHistory,
+        CancellationToken cancellation
+    ) =>
         cluster.SendToRegionsAsync(
             change == Fence.Types.Change.Close ? "closing a region" : "opening a region",
             RangesOf(import),
             range => new FenceRegionRequest
             {
                 Kind = range.Kind,
+                KeepsHistory = keepsHistory,
                 Fence = new Fence
                 {
                     ImportId = import.Id,

@@ -64,6 +64,9 @@ internal abstract record TxnDecision
     /// <param name="Then">What follows. It must not write anything.</param>
     internal sealed record SetFlashback(ulong StartTs, TxnDecision Then) : TxnDecision;
 
+    /// <summary>Ends an import in the region, and then answers. See <see cref="LatchedDecision.Unfence"/>.</summary>
+    internal sealed record Unfence(Protocol.Fence Fence) : TxnDecision;
+
     /// <summary>
     /// Chooses the timestamp of an async commit or a one-phase commit. It has to be above the timestamp of every read
     /// so far, so it is chosen when no other read can come between the choice and the proposal.

@@ -33,11 +33,16 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
     // GC isn't quick even for a few keys: each can have any number of versions. Values can have megabytes.
     public override bool CanRunInline =>
         base.CanRunInline
+        && message is not Protocol.FenceRegionRequest
         && message is not (GCRequest or PessimisticLockRequest { ReturnValues: true, Mutations.Count: > 1 })
         && _command is not LockAvailableKeys { Keys.Count: > 1 };
 
     public override bool IsScan =>
-        base.IsScan || message is GCRequest or PessimisticLockRequest { Mutations.Count: > MaxPointKeys };
+        base.IsScan
+        || message
+            is GCRequest
+                or Protocol.FenceRegionRequest
+                or PessimisticLockRequest { Mutations.Count: > MaxPointKeys };
 
     public override bool AddsData =>
         message is PrewriteRequest or PessimisticLockRequest or LockAvailableRequest or FlashbackToVersionRequest;
@@ -114,8 +119,10 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
         };
 
     public override Error? CheckOpen(Region region) =>
-        ImportFence.CheckOpen(region)
-        ?? (message, _command) switch
+        message is Protocol.FenceRegionRequest ? null : ImportFence.CheckOpen(region) ?? CheckFlashback(region);
+
+    private Error? CheckFlashback(Region region) =>
+        (message, _command) switch
         {
             // A new flashback may replace one that was abandoned.
             (PrepareFlashbackToVersionRequest, PrepareFlashback) => null,
@@ -155,6 +162,9 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
             case TxnDecision.Next next:
                 _next = next.Command;
                 return Write(next.Writes);
+            case TxnDecision.Unfence unfence:
+                _response = new Protocol.FenceRegionResponse();
+                return new LatchedDecision.Unfence(unfence.Fence);
             case TxnDecision.WaitForLock wait:
                 _response = wait.Refusal;
                 _command = wait.Then;
