@@ -29,7 +29,9 @@ public sealed class BackupApi
     /// Takes a backup, or resumes the unfinished one of the same name. Transactional keys are read at one timestamp.
     /// Raw keys are consistent within each region only. The client's own keyspace doesn't matter.
     /// </summary>
-    /// <exception cref="InvalidRequestException">An option is invalid, or doesn't fit the cluster.</exception>
+    /// <exception cref="InvalidRequestException">
+    /// An option is invalid or doesn't fit the cluster, or the range needs <see cref="BackupOptions.Force"/>.
+    /// </exception>
     /// <exception cref="BackupException">The backup exists already, or the storage has failed.</exception>
     public Task<BackupInfo> CreateAsync(
         BackupLocation location,
@@ -83,7 +85,7 @@ public sealed class BackupApi
     /// <summary>
     /// Gives transactional keys of the client's keyspace the values that they had at a timestamp, as new versions. The
     /// range refuses requests meanwhile, and its open transactions are rolled back. After an interruption it stays
-    /// fenced until the call is retried.
+    /// fenced until the call is retried. It pauses the queues to which it may return jobs, and resumes none.
     /// </summary>
     /// <param name="start">The first key. Empty: no limit.</param>
     /// <param name="end">The exclusive end. Empty: no limit.</param>
@@ -112,12 +114,22 @@ public sealed class BackupApi
         ulong timestamp,
         bool force,
         CancellationToken cancellationToken = default
+    ) => FlashbackAsync(start, end, timestamp, force, notify: null, cancellationToken);
+
+    /// <param name="notify">Receives the names of the queues that the flashback has paused, in a message.</param>
+    internal Task<ulong> FlashbackAsync(
+        TikvBytes start,
+        TikvBytes end,
+        ulong timestamp,
+        bool force,
+        Action<string>? notify,
+        CancellationToken cancellationToken
     )
     {
         RowRange.Check(start, end);
         return BulkClient.RunAsync(
             _client,
-            cluster => new FlashbackJob(cluster, start, end, timestamp).RunAsync(force, cancellationToken),
+            cluster => new FlashbackJob(cluster, start, end, timestamp).RunAsync(force, notify, cancellationToken),
             cancellationToken
         );
     }

@@ -96,6 +96,12 @@ public sealed record BackupOptions : TransferOptions
     /// <summary>The exclusive end of the keys to back up. Empty: no limit.</summary>
     public TikvBytes End { get; init; }
 
+    /// <summary>
+    /// Allows a range that has only a part of a table, or of tables that refer to each other. The restore of such a
+    /// backup needs <see cref="RestoreOptions.Force"/>.
+    /// </summary>
+    public bool Force { get; init; }
+
     /// <summary>Encrypts the backup. It cannot be restored without this key.</summary>
     public BackupKey? Key { get; init; }
 }

@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Backup.Tests.Jobs;
 
-/// <summary>Restores and flashbacks of ranges with tables. Lines refer to products, and notes stand alone.</summary>
+/// <summary>Operations on ranges with tables. Lines refer to products, and notes stand alone.</summary>
 [Collection(nameof(SharedPlayground))]
 public sealed class TableRangeTests(SharedPlayground cluster) : BackupTestBase
 {
@@ -18,7 +18,7 @@ public sealed class TableRangeTests(SharedPlayground cluster) : BackupTestBase
     private readonly TikvTable<Item, int> _products = new("product", item => item.Id);
 
     [Fact]
-    public async Task Restore_and_flashback_take_only_whole_tables_with_their_relatives()
+    public async Task Backup_restore_and_flashback_take_only_whole_tables_with_their_relatives()
     {
         var (name, client) = await CreateShopAsync();
         (string Start, string End, string? Refusal)[] ranges =
@@ -43,10 +43,11 @@ public sealed class TableRangeTests(SharedPlayground cluster) : BackupTestBase
                 Start = start,
                 End = end,
             };
-            var backup = await client.Backups.CreateAsync(Location, options);
+            var backup = await client.Backups.CreateAsync(Location, options with { Force = true });
             var restore = new RestoreOptions { Name = backup.Name, IntoKeyspace = $"{name}-{index}" };
             Func<Task>[] calls =
             [
+                () => client.Backups.CreateAsync(Location, options),
                 () => client.Backups.RestoreAsync(Location, restore),
                 () => client.Backups.FlashbackAsync(start, end, now),
             ];
@@ -100,18 +101,9 @@ public sealed class TableRangeTests(SharedPlayground cluster) : BackupTestBase
     {
         var (name, client) = await CreateShopAsync();
         var now = await client.Admin.GetTimestampAsync();
-        var partition = Client.KeyRange.Prefix(new TupleKey("table:line", 1));
-        await client.Backups.CreateAsync(
-            Location,
-            new()
-            {
-                Keyspace = name,
-                Start = partition.Start,
-                End = partition.End,
-            }
-        );
         string[][] commands =
         [
+            ["backup", "create", $"{Location}", "--tuples", "--prefix", """("table:line", 1)""", $"--keyspace={name}"],
             ["ctl", "flashback", "--tuples", "--prefix", """("table:line", 1)""", $"--to={now}", $"--keyspace={name}"],
             ["restore", $"{Location}", "--into", $"{name}-copy"],
         ];

@@ -89,6 +89,14 @@ internal sealed record RowRange(
     public RowRange? After(ByteString end) =>
         RegionKeys.CompareEnds(end.Span, End.Span) >= 0 ? null : this with { Start = end };
 
+    /// <summary>Returns other keys of the same kind and keyspace. They must have an end.</summary>
+    public RowRange WithKeys(KeyRange keys) =>
+        this with
+        {
+            Start = RequestKeyOf(keys.Start.Span),
+            End = RequestKeyOf(keys.End.Span),
+        };
+
     public ByteString RequestKeyOf(ReadOnlySpan<byte> key) =>
         UnsafeByteOperations.UnsafeWrap((byte[])[.. Prefix.Span, .. key]);
 

@@ -187,6 +187,8 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
                 return (found.Summary, earlier, IsResumed: true);
         }
 
+        if (BackupPlan.HasRange(options) && !options.Force)
+            await BackupPlan.CheckTablesAsync(cluster, content, summary.Timestamp, cancellation);
         await files.WriteProgressAsync(summary, content, cancellation);
         if (!await TrySetBarrierAsync(summary, content, cancellation))
             throw new BackupException(

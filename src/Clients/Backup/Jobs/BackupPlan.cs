@@ -1,7 +1,9 @@
 using Google.Protobuf;
 using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
+using TiKvActors.Backup.Imports;
 using TiKvActors.Client;
+using TiKvActors.Client.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -103,6 +105,28 @@ internal static class BackupPlan
         if (options.Keyspace is null)
             throw new InvalidRequestException($"the backup would be empty: {KeysWithoutKeyspace.Hint}");
         options.OnNotice?.Invoke(KeysWithoutKeyspace.Hint);
+    }
+
+    /// <summary>Refuses the ranges that a restore would refuse.</summary>
+    /// <inheritdoc cref="TableRangeCheck.RunAsync" path="/exception"/>
+    public static async Task CheckTablesAsync(
+        BulkClient cluster,
+        ManifestContent content,
+        ulong timestamp,
+        CancellationToken cancellation
+    )
+    {
+        var omitted = ImportRecords.RangesOf(await new ImportRecords(cluster).ListAsync(cancellation)).ToList();
+        foreach (var range in content.Sections.Select(s => s.Range).Where(r => r.Kind == KeyKind.Transactional))
+        {
+            await TableRangeCheck.RunAsync(
+                new(range.UserKeyOf(range.Start), range.UserKeyOf(range.End)),
+                "the range",
+                "Widen the range",
+                [new SnapshotReader(cluster, [.. range.Outside(omitted)], timestamp).ReadFirstAsync],
+                cancellation
+            );
+        }
     }
 
     /// <summary>

@@ -35,7 +35,7 @@ internal sealed class FlashbackJob(BulkClient cluster, TikvBytes start, TikvByte
         : [RowRange.Of(cluster.Connection.TxnKeys, cluster.Connection.Environment.Options.Keyspace, start, end)];
 
     /// <returns>A timestamp from just before the flashback.</returns>
-    public async Task<ulong> RunAsync(bool force, CancellationToken cancellation)
+    public async Task<ulong> RunAsync(bool force, Action<string>? notify, CancellationToken cancellation)
     {
         var startTs = await cluster.TimestampAsync(cancellation);
         if (version >= startTs)
@@ -57,6 +57,7 @@ internal sealed class FlashbackJob(BulkClient cluster, TikvBytes start, TikvByte
             await ResolveEndedTransactionsAsync(range, startTs, cancellation);
         }
 
+        var reverted = await new FlashbackQueues(cluster, _ranges, version, startTs).PauseAsync(notify, cancellation);
         var hash = XxHash3.HashToUInt64([.. _ranges[0].Start.Span, .. _ranges[^1].End.Span]);
         var id = $"{Protocol.Pdpb.GCBarrierInfo.FlashbackPrefix}{hash:x16}";
         var barrier = new BackupGcBarrier(cluster, id, version, _barrierTtl);
@@ -66,12 +67,12 @@ internal sealed class FlashbackJob(BulkClient cluster, TikvBytes start, TikvByte
         var commitTs = 0ul;
         try
         {
-            await cluster.SendToRegionsAsync("closing a region", _ranges, Prepare, isExclusive: true, cancellation);
+            await cluster.SendToRegionsAsync("closing a region", reverted, Prepare, isExclusive: true, cancellation);
             await Task.Delay(_pause, cancellation);
             commitTs = await cluster.TimestampAsync(cancellation);
             await cluster.SendToRegionsAsync(
                 "flashback of a region",
-                _ranges,
+                reverted,
                 Finish,
                 isExclusive: false,
                 cancellation

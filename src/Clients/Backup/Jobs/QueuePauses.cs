@@ -79,11 +79,13 @@ internal sealed class QueuePauses(List<(string Queue, TikvBytes Key)> keys)
     /// <param name="place">The target of the section.</param>
     /// <returns>Null if the restore has paused no queue.</returns>
     public string? NoticeFor(RowRange place) =>
-        keys.Count == 0
-            ? null
-            : "these queues are paused, because their jobs may have run since the backup: "
-                + $"{string.Join(", ", keys.Select(pause => StoredTable.Escape(pause.Queue)))}. To run the jobs, call "
-                + $"ResumeAsync, or tkv queue resume NAME{(place.Keyspace is { } name ? $" --keyspace {name}" : "")}";
+        keys.Count == 0 ? null : Describe(keys.Select(pause => pause.Queue), "since the backup", place.Keyspace);
+
+    /// <summary>Returns the notice of a restore or a flashback that has paused queues.</summary>
+    public static string Describe(IEnumerable<string> queues, string since, string? keyspace) =>
+        $"these queues are paused, because their jobs may have run {since}: "
+        + $"{string.Join(", ", queues.Select(StoredTable.Escape))}. To run the jobs, call "
+        + $"ResumeAsync, or tkv queue resume NAME{(keyspace is null ? "" : $" --keyspace {keyspace}")}";
 
     private static bool Contains(RowRange range, TikvBytes key) =>
         RegionKeys.Contains(range.Start.Span, range.End.Span, range.RequestKeyOf(key.Span).Span);

@@ -145,6 +145,7 @@ internal sealed class BackupCommand
             Description = "Only keys that begin with PREFIX, in one keyspace",
             HelpName = "PREFIX",
         };
+        var force = TableCommand.Force();
         var command = new Command(
             "create",
             "Back up the cluster, a keyspace or a range\n\n"
@@ -160,6 +161,7 @@ internal sealed class BackupCommand
             end,
             prefix,
             _flags.Only,
+            force,
             _flags.Via,
             _flags.Rate,
             _flags.KeyFile,
@@ -182,6 +184,7 @@ internal sealed class BackupCommand
                 Keyspace = parsed.GetValue(_flags.Keyspace),
                 Start = range.Start,
                 End = range.End,
+                Force = parsed.GetValue(force),
                 Kinds = _flags.ReadKinds(parsed),
                 Route = _flags.ReadRoute(parsed),
                 Key = _flags.ReadKey(parsed),

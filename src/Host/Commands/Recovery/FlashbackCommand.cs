@@ -29,7 +29,8 @@ internal static class FlashbackCommand
             "Undo recent changes of transactional keys\n\n"
                 + "The keys get the values that they had at TIME, as long as garbage collection has kept them. "
                 + "Meanwhile the range refuses requests, and its open transactions are rolled back. "
-                + "Keys that did not exist then are deleted. Raw keys have no history, and don't change.\n\n"
+                + "Keys that did not exist then are deleted, and queues that get jobs back are paused. "
+                + "Raw keys have no history, and don't change.\n\n"
                 + "Example: tkv ctl flashback --prefix user: --to 5m"
         )
         {
@@ -49,7 +50,14 @@ internal static class FlashbackCommand
             ulong undo;
             try
             {
-                undo = await client.Backups.FlashbackAsync(range.Start, range.End, timestamp, isForced, cancellation);
+                undo = await client.Backups.FlashbackAsync(
+                    range.Start,
+                    range.End,
+                    timestamp,
+                    isForced,
+                    output.Alert,
+                    cancellation
+                );
             }
             catch (OperationCanceledException)
             {
