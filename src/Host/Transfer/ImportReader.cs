@@ -183,7 +183,12 @@ internal sealed class ImportReader(Stream input, string path, ImportOptions opti
     private static bool IsDelimiterHint(string line) => line.StartsWith("sep=", StringComparison.OrdinalIgnoreCase);
 
     private bool NamesKeyFields(string line, char delimiter) =>
-        !options.KeyFields.Except(line.Split(delimiter).Select(name => name.Trim(' ', '"'))).Any();
+        !options
+            .KeyFields.Except(
+                line.Split(delimiter).Select(name => name.Trim(' ', '"')),
+                StringComparer.OrdinalIgnoreCase
+            )
+            .Any();
 
     /// <summary>Returns the only delimiter that fits the first row. A wrong guess would store wrong fields.</summary>
     /// <returns>Null if the line names the delimiter, as Excel's <c>sep=;</c> does.</returns>

@@ -84,7 +84,11 @@ internal static class JsonLines
     private static string ReadKeyField(JsonElement row, string name)
     {
         if (!row.TryGetProperty(name, out var field))
-            throw MissingField(name, row);
+        {
+            var similar = RowKey.FindField(name, row.EnumerateObject().Select(property => property.Name));
+            field = row.GetProperty(similar ?? throw MissingField(name, row));
+        }
+
         return field.ValueKind switch
         {
             JsonValueKind.String => field.GetString()!,

@@ -20,6 +20,13 @@ internal static class RowKey
         return Encoding.UTF8.GetBytes(string.Join(':', leading.Append(fields[^1])));
     }
 
+    /// <summary>Returns the field with this name, or else the only one that differs from it in case; else null.</summary>
+    public static string? FindField(string name, IEnumerable<string> fields)
+    {
+        var similar = fields.Where(field => field.Equals(name, StringComparison.OrdinalIgnoreCase)).ToList();
+        return similar is [var only] ? only : similar.Find(field => field == name);
+    }
+
     /// <param name="name">The key field that a row lacks; null if the user has named none.</param>
     public static string DescribeMissingField(string? name, IEnumerable<string> fields)
     {

@@ -86,13 +86,13 @@ internal sealed class TableParser(ImportOptions options, Action<string> warn)
 
     private int[] FindKeyColumns()
     {
-        var missing = options.KeyFields.Except(_names).FirstOrDefault();
+        var missing = options.KeyFields.FirstOrDefault(name => RowKey.FindField(name, _names) is null);
         var advice = ". If that is not the header, remove the lines above it; a file without a header needs --columns";
         if (missing is not null || options.KeyFields.Length == 0)
             throw new CommandException(
                 ExitCode.BadUsage,
                 RowKey.DescribeMissingField(missing, _names) + (options.Columns is null ? advice : "")
             );
-        return Array.ConvertAll(options.KeyFields, name => Array.IndexOf(_names, name));
+        return Array.ConvertAll(options.KeyFields, name => Array.IndexOf(_names, RowKey.FindField(name, _names)));
     }
 }

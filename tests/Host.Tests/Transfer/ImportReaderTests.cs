@@ -18,6 +18,9 @@ public sealed class ImportReaderTests : IDisposable
 
     [Theory]
     [InlineData("\uFEFFid,a\r\n007,\"x, \"\"y\"\"\r\nz\"\r\n\r\n", """007={"id":"007","a":"x, \"y\"\r\nz"}""")]
+    [InlineData("ID;a, b\n1;2", """1={"ID":"1","a, b":"2"}""")]
+    [InlineData("ID,id\n1,2", """2={"ID":"1","id":"2"}""")]
+    [InlineData("""{"Id":1}""", """1={"Id":1}""")]
     [InlineData("id;a\n1;1,5 €", """1={"id":"1","a":"1,5 €"}""")]
     [InlineData("id;a, b, c\n1;2", """1={"id":"1","a, b, c":"2"}""")]
     [InlineData("sep=;\nid;a\n1; b \n", """1={"id":"1","a":" b "}""")]
