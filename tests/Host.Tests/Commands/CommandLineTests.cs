@@ -584,7 +584,8 @@ public class CommandLineTests(SharedPlayground cluster)
             "7",
             (await JsonAsync("ctl", "config", "show"))[0].GetProperty("region-schedule-limit").GetString()
         );
-        Assert.Equal(0, (await RunAsync("ctl", "config", "set", "region-schedule-limit")).ExitCode);
+        Assert.Equal(0, (await RunAsync("ctl", "config", "set", "tikv.pd.region-schedule-limit")).ExitCode);
+        Assert.Contains("restart each node", (await RunAsync("ctl", "config", "set", "tikv.gc.life-time", "1h")).Error);
         Assert.NotEqual(
             "7",
             (await JsonAsync("ctl", "config", "show"))[0].GetProperty("region-schedule-limit").GetString()

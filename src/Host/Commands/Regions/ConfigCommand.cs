@@ -13,7 +13,10 @@ internal static class ConfigCommand
 
     public static Command Create(CommonOptions common)
     {
-        var name = new Argument<string>("NAME") { Description = "Name of the setting, as 'show' prints it" };
+        var name = new Argument<string>("NAME")
+        {
+            Description = "Name of the setting, as 'show' or the console prints it",
+        };
         var value = new Argument<string>("VALUE")
         {
             Description =
@@ -40,7 +43,7 @@ internal static class ConfigCommand
         common.WithAdmin(set, async (admin, parsed, output, cancellation) =>
         {
             await admin.Scheduling.ChangeSettingAsync(
-                parsed.GetRequiredValue(name),
+                await ShortNameAsync(admin, parsed.GetRequiredValue(name), cancellation),
                 parsed.GetValue(value) ?? "",
                 cancellationToken: cancellation
             );
@@ -57,6 +60,21 @@ internal static class ConfigCommand
             Print(output, await admin.Scheduling.GetSettingsAsync(0, cancellation))
         );
         return new("config", "Show and change PD's settings\n\nExample: tkv ctl config show") { show, set };
+    }
+
+    /// <summary>Returns PD's name for a setting that may be named as in a configuration file.</summary>
+    /// <exception cref="CommandException">Only a restart changes the setting.</exception>
+    private static async Task<string> ShortNameAsync(AdminApi admin, string name, CancellationToken cancellation)
+    {
+        if (name.Split('.')[0] is not ("tikv" or "akka"))
+            return name;
+        var settings = await admin.Scheduling.GetSettingsAsync(0, cancellation);
+        return settings.FirstOrDefault(setting => $"tikv.pd.{setting.Name}" == name)?.Name
+            ?? throw new CommandException(
+                ExitCode.Failed,
+                $"{name} is not among the settings that 'tkv ctl config show' lists. If it is a node's setting, "
+                    + "restart each node with the new value: --set NAME=VALUE, or an embedded node's option Settings"
+            );
     }
 
     private static void Print(Output output, IReadOnlyList<PdSetting> settings)
