@@ -304,6 +304,25 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
     }
 
     [Fact]
+    public async Task Health_check_is_degraded_while_one_of_two_classes_of_a_queue_is_refused()
+    {
+        var host = await StartAsync(_ => { });
+        var transactions = host.Services.GetRequiredService<ITikvClient>().Transactions;
+        await transactions.RunAsync(transaction => _queue.EnqueueAsync(transaction, new("ada")));
+        Assert.Equal(HealthStatus.Healthy, (await TestApplication.CheckHealthAsync(host)).Status);
+
+        var other = new TikvQueue<Cart>(_queue.Name);
+        await Assert.ThrowsAsync<TableDefinitionException>(() =>
+            transactions.RunAsync(transaction => other.EnqueueAsync(transaction, new(1, IsPaid: true)))
+        );
+
+        var health = (await TestApplication.CheckHealthAsync(host)).Entries["tikv"];
+        Assert.Equal(HealthStatus.Degraded, health.Status);
+        Assert.Contains(nameof(Cart), health.Description);
+        GC.KeepAlive(other);
+    }
+
+    [Fact]
     public async Task Program_without_a_worker_reports_its_queue_and_counts_only_committed_jobs()
     {
         var values = new ConcurrentDictionary<string, double>();

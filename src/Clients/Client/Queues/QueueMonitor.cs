@@ -13,6 +13,9 @@ internal sealed class QueueMonitor(TableCatalog catalog)
 
     private readonly ConcurrentDictionary<string, QueueTable> _queues = [];
 
+    /// <summary>A program may declare a queue twice, with classes of which only one is accepted.</summary>
+    private readonly ConditionalWeakTable<QueueTable, JobClass> _classes = [];
+
     /// <summary>The last status of each queue that could be read.</summary>
     private readonly ConcurrentDictionary<string, QueueStatus> _statuses = [];
 
@@ -32,7 +35,11 @@ internal sealed class QueueMonitor(TableCatalog catalog)
 
     public static QueueMonitor Of(TableCatalog catalog) => _all.GetOrAdd(catalog, static own => new(own));
 
-    public void Add(QueueTable queue) => _queues.TryAdd(queue.Name, queue);
+    public void Add(QueueTable queue)
+    {
+        _queues.TryAdd(queue.Name, queue);
+        _classes.GetOrAdd(queue, queue.Class!);
+    }
 
     public async Task<List<string>> FindProblemsAsync(CancellationToken cancellation)
     {
@@ -43,8 +50,12 @@ internal sealed class QueueMonitor(TableCatalog catalog)
         {
             if (await queue.FindAsync(catalog, cancellation).ConfigureAwait(false) is not { } lease)
                 return null;
-            if (queue.Class!.FindError(catalog.Compare(queue.Class.Values, lease)) is { } error)
-                return error;
+            foreach (var (_, declared) in _classes.Where(known => known.Key.Name == queue.Name))
+            {
+                if (declared.FindError(catalog.Compare(declared.Values, lease)) is { } error)
+                    return error;
+            }
+
             return await new QueueReader(queue).FindProblemAsync(catalog.Client, cancellation).ConfigureAwait(false);
         }
     }
