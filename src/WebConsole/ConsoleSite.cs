@@ -96,7 +96,11 @@ public sealed class ConsoleSite(ConsoleOptions options)
             throw new HttpErrorException("An action takes its parameters from the URL, and no body.");
         await using var consoleRequest = NewVisit(http, _actionTimeout);
         var change = await ActionCatalog.PrepareAsync(name, consoleRequest);
-        var outcome = HttpMethods.IsPost(http.Request.Method) ? await ApplyAsync(change, http) : null;
+        var isConfirmed = HttpMethods.IsPost(http.Request.Method);
+        var asksAgain = isConfirmed && !ShownWarnings.Cover(consoleRequest.Query, change);
+        if (asksAgain)
+            http.Response.StatusCode = StatusCodes.Status409Conflict;
+        var outcome = isConfirmed && !asksAgain ? await ApplyAsync(change, http) : null;
         await RenderAsync(
             http,
             typeof(ActionPage),
@@ -105,6 +109,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
                 [nameof(ConsoleRequest)] = consoleRequest,
                 [nameof(ActionPage.Change)] = change,
                 [nameof(ActionPage.Outcome)] = outcome,
+                [nameof(ActionPage.AsksAgain)] = asksAgain,
             }
         );
     }
@@ -115,6 +120,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
         try
         {
             var outcome = await change.ApplyAsync();
+            _cache.Queues.Reset();
             options.RecordAction(http, change.Title, "done in the console");
             return outcome;
         }

@@ -53,6 +53,9 @@ public sealed class ConsoleBrowserTests
         await using var browser = await Browser.OpenAsync(playground.Management);
         var pessimistic = new TransactionOptions { Pessimistic = true };
         await client.Transactions.RunAsync(transaction => transaction.PutAsync("account:ada", "100"));
+        using var older = await client.Transactions.BeginAsync(pessimistic);
+        foreach (var i in Enumerable.Range(0, 12))
+            await older.LockAsync($"report:{i}");
         using var blocker = await client.Transactions.BeginAsync(pessimistic);
         await blocker.LockAsync("account:ada");
         // Each of these holds its own key, and waits for the blocker's.
@@ -71,7 +74,8 @@ public sealed class ConsoleBrowserTests
             .ToContainTextAsync(
                 new Regex($@"{blocker.StartTimestamp}.*Blocks.*account:ada.*txn\s*2", RegexOptions.Singleline)
             );
-        await Expect(browser.Rows("Oldest locks").First).ToContainTextAsync($"{blocker.StartTimestamp}");
+        await Expect(browser.Rows("Oldest locks").First.Locator("td").Nth(2)).ToHaveTextAsync("12");
+        await Expect(browser.Rows("Oldest locks").Nth(1)).ToContainTextAsync($"{blocker.StartTimestamp}");
         await browser.Link("account:ada").First.ClickAsync();
         await Expect(browser.Page.Locator("#versions"))
             .ToContainTextAsync($"Transaction {blocker.StartTimestamp} holds a lock");
@@ -226,6 +230,32 @@ public sealed class ConsoleBrowserTests
     }
 
     [ProgramFact(Browser.Program)]
+    public async Task Operator_is_asked_again_if_a_node_dies_while_the_dialog_is_open()
+    {
+        await using var playground = await StartAsync("");
+        var nodes = (await playground.Client.Admin.Monitoring.GetReportAsync()).Nodes;
+        var leaving = nodes[1].Address;
+        await Eventually.TrueAsync(
+            async () => await playground.Client.Admin.Nodes.CheckSafeToStopAsync(leaving) is [],
+            "the node is safe to stop"
+        );
+        await using var browser = await Browser.OpenAsync($"{playground.Management}/actions/leave?node={leaving}");
+        await Expect(browser.Page.Locator(".confirmation")).Not.ToContainTextAsync("not safe to stop");
+
+        await playground.TypeAsync("stop 3");
+        await Eventually.TrueAsync(
+            async () => await playground.Client.Admin.Nodes.CheckSafeToStopAsync(leaving) is [_, ..],
+            "the node is needed"
+        );
+        await browser.Page.GetByRole(AriaRole.Button, new() { Name = "Confirm" }).ClickAsync();
+
+        var dialog = browser.Page.GetByRole(AriaRole.Dialog);
+        await Expect(dialog).ToContainTextAsync("The risks have changed");
+        await playground.Client.Transactions.RunAsync(transaction => transaction.PutAsync("still", "served"));
+        await browser.ConfirmAsync($"{leaving} is not safe to stop now");
+    }
+
+    [ProgramFact(Browser.Program)]
     public async Task Operator_splits_a_region_moves_its_leader_and_changes_a_key()
     {
         await using var playground = await StartAsync("--set tikv.management.data=write");
@@ -255,6 +285,7 @@ public sealed class ConsoleBrowserTests
 
         await browser.Page.GotoAsync("/key?kind=transactional&key=edited");
         await browser.Page.GetByLabel("New value").FillAsync(@"<b>\x00");
+        await browser.Page.GetByLabel("as a byte").CheckAsync();
         await browser.Page.Keyboard.PressAsync("Enter");
         await browser.ConfirmAsync("4 bytes");
         await Expect(browser.Page.Locator(".value")).ToHaveTextAsync(@"<b>\x00");
@@ -299,8 +330,20 @@ public sealed class ConsoleBrowserTests
         await Expect(browser.Rows("Dead letters")).ToHaveCountAsync(2);
         var stale = await browser.Page.APIRequest.PostAsync("/actions/discard-jobs?name=mail&id=a&state=dead");
         Assert.Contains("no longer dead", await stale.TextAsync());
+        await Expect(browser.Page.Locator("#health")).ToContainTextAsync("Needs attention");
+
+        await browser.Link("Discard job b").FocusAsync();
+        await AddDeadLetterAsync("d");
+        await Expect(browser.Rows("Dead letters")).ToHaveCountAsync(4);
+        await Expect(browser.Link("Discard job b")).ToBeFocusedAsync();
+
         await browser.Link("Discard all").ClickAsync();
+        await Expect(browser.Page.GetByRole(AriaRole.Dialog)).ToContainTextAsync("This deletes 4 dead letters");
+        await AddDeadLetterAsync("late");
         await browser.ConfirmAsync("never runs again");
+        await Expect(browser.Rows("Dead letters")).ToContainTextAsync(["late"]);
+        await browser.Link("Retry all").ClickAsync();
+        await browser.ConfirmAsync("Each one is due at once");
         await browser.Link("Pause the queue").ClickAsync();
         await browser.ConfirmAsync("No worker starts a job");
         await Expect(browser.Link("Resume the queue")).ToBeVisibleAsync();
@@ -309,6 +352,12 @@ public sealed class ConsoleBrowserTests
         await browser.GoToAsync("Events");
         await Expect(browser.Rows("Events"))
             .ToContainTextAsync(["Pause queue mail", "Discard all dead letters of queue mail", "Retry a dead letter"]);
+
+        async Task AddDeadLetterAsync(string id)
+        {
+            await client.Transactions.RunAsync(transaction => queue.EnqueueAsync(transaction, id, new() { Id = id }));
+            await queue.RunAllAsync(client.Transactions, new FailingHandler());
+        }
     }
 
     [ProgramFact(Browser.Program)]

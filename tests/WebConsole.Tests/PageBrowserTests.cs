@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.RegularExpressions;
 using Microsoft.Playwright;
 using TiKvActors.Client;
@@ -27,6 +28,7 @@ public sealed class PageBrowserTests(PageBrowserTests.SingleNode node) : IClassF
         {
             await browser.Page.GetByLabel("Name contains").FillAsync(name);
             await browser.Page.Keyboard.PressAsync("Enter");
+            await Expect(browser.Page).ToHaveURLAsync(new Regex($"name={name}"));
         }
     }
 
@@ -44,6 +46,91 @@ public sealed class PageBrowserTests(PageBrowserTests.SingleNode node) : IClassF
 
         Assert.Equal(0, (await node.Client.Raw.GetAsync("new:<b>raw"))?.Length);
         Assert.Equal(0, (await node.Client.Transactions.GetAsync("new:<b>transactional"))?.Length);
+    }
+
+    [ProgramFact(Browser.Program)]
+    public async Task Settings_page_has_the_command_for_each_setting_of_PD()
+    {
+        await using var browser = await Browser.OpenAsync($"{node.Management}/settings?show=all");
+        var settings = browser.Page.Locator("#configuration");
+
+        foreach (var setting in await node.Client.Admin.Scheduling.GetSettingsAsync())
+            Assert.Contains($"tkv ctl config set tikv.pd.{setting.Name} VALUE", await settings.TextContentAsync());
+        await Expect(browser.Rows("Configuration").Filter(new() { HasText = "tikv.gc.life-time" }))
+            .ToContainTextAsync("Restart each node");
+    }
+
+    [ProgramFact(Browser.Program)]
+    public async Task New_key_gets_the_chosen_kind_and_its_value_as_it_was_typed()
+    {
+        string[] values = ["""{"path":"C:\\tmp"}""", @"C:\new\x41", """("not", "a tuple")""", "a+b &c%20 é"];
+        foreach (var (i, value) in values.Index())
+        {
+            await using var browser = await Browser.OpenAsync($"{node.Management}/data?prefix=typed&kind=raw");
+            await browser.Page.GetByLabel("Kind of keys").SelectOptionAsync("transactional");
+            await browser.Page.GetByLabel("Key", new() { Exact = true }).FillAsync($"typed{i}");
+            await browser.Page.GetByLabel("Value", new() { Exact = true }).FillAsync(value);
+            await browser.Page.Keyboard.PressAsync("Enter");
+            await browser.ConfirmAsync("Write a transactional key");
+
+            Assert.Equal(value, Encoding.UTF8.GetString((await node.Client.Transactions.GetAsync($"typed{i}"))!));
+            await browser.Page.GotoAsync($"/key?kind=transactional&key=typed{i}");
+            await Expect(browser.Page.Locator(".value")).ToHaveTextAsync(value);
+        }
+    }
+
+    [ProgramFact(Browser.Program)]
+    public async Task Data_and_Watch_choose_the_same_kind_of_keys()
+    {
+        await node.Client.Raw.PutAsync("only-raw", "v");
+        await node.Client.Transactions.RunAsync(transaction => transaction.PutAsync("only-transactional", "v"));
+        await using var browser = await Browser.OpenAsync(node.Management);
+
+        foreach (var page in new[] { "data", "watch" })
+        {
+            foreach (var kind in new[] { "raw", "transactional" })
+            {
+                await browser.Page.GotoAsync($"/{page}?prefix=only-{kind}");
+                await Expect(browser.Page.GetByLabel("Kind of keys")).ToHaveValueAsync(kind);
+            }
+        }
+    }
+
+    [ProgramFact(Browser.Program)]
+    public async Task Table_marks_expired_records_and_a_mistyped_search_keeps_its_page()
+    {
+        var logins = new TikvTable<Login, int>("login", login => login.Id);
+        logins.Expiry(login => login.Expires);
+        Login[] records = [new(1, DateTime.UtcNow.AddDays(-1)), new(2, DateTime.UtcNow.AddDays(1)), new(3, null)];
+        await node.Client.Transactions.RunAsync(transaction => logins.BatchPutAsync(transaction, records));
+        await using var browser = await Browser.OpenAsync($"{node.Management}/table?name=login");
+        await Expect(browser.Rows("Records").Locator(".note")).ToHaveTextAsync(["expired", "", ""]);
+
+        var key = browser.Page.GetByRole(AriaRole.Textbox);
+        await key.FillAsync("one");
+        await browser.Page.Keyboard.PressAsync("Enter");
+        await Expect(browser.Page.GetByRole(AriaRole.Alert)).ToContainTextAsync("this field takes a whole number");
+        await Expect(key).ToHaveValueAsync("one");
+        await Expect(browser.Rows("Records")).ToHaveCountAsync(3);
+
+        await key.FillAsync("1");
+        await browser.Page.Keyboard.PressAsync("Enter");
+        await Expect(browser.Rows("Records")).ToHaveCountAsync(1);
+        await browser.Link("Open").ClickAsync();
+        await Expect(browser.Page.Locator("#record")).ToContainTextAsync("Expired");
+    }
+
+    [ProgramFact(Browser.Program)]
+    public async Task Events_beyond_the_first_page_are_counted_and_can_be_reached()
+    {
+        await using var browser = await Browser.OpenAsync(node.Management);
+        for (var i = 0; i < 205; i++)
+            Assert.True((await browser.Page.APIRequest.PostAsync($"/actions/put-key?key=event&value={i}")).Ok);
+
+        await browser.Page.GotoAsync("/events?kind=action");
+        await Expect(browser.Page.Locator("#events .card-header")).ToContainTextAsync("1 to 200 of 2");
+        await browser.Link("Older").ClickAsync();
+        await Expect(browser.Page.Locator("#events .card-header")).ToContainTextAsync("201 to 2");
     }
 
     [ProgramFact(Browser.Program)]
@@ -142,6 +229,8 @@ public sealed class PageBrowserTests(PageBrowserTests.SingleNode node) : IClassF
         await Expect(hidden.Page.Locator("#changes")).ToContainTextAsync("may be missing");
         await Expect(hidden.Rows("Changes")).ToContainTextAsync(["hidden:1"]);
     }
+
+    private sealed record Login(int Id, DateTime? Expires);
 
     public sealed class SingleNode()
         : PlaygroundProcess("--ephemeral --stores 1 --set tikv.management.data=write", Ports.FreeOffset()),

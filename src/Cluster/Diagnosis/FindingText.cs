@@ -41,6 +41,13 @@ internal static class FindingText
         return finding;
     }
 
+    /// <summary>Adds a finding to a finished report, after those that are at least as severe.</summary>
+    public static void Insert(this ClusterReport report, Finding? finding)
+    {
+        if (finding is not null)
+            report.Findings.Insert(report.Findings.Count(other => other.Severity >= finding.Severity), finding);
+    }
+
     /// <summary>Returns "a, b and c". A long list ends with the number of the items that are omitted.</summary>
     public static string List(IEnumerable<string> items)
     {

@@ -7,7 +7,8 @@ namespace TiKvActors.WebConsole.Actions;
 
 /// <summary>
 /// The console's actions by name. <c>GET /actions/NAME</c> describes a change, and <c>POST</c> to the same URL makes
-/// it. A change that must fail is refused by both, so nobody is asked to confirm it.
+/// it. A change that must fail is refused by both, so no user is asked to confirm it. A <c>POST</c> makes no change
+/// with a warning that its dialog has not shown.
 /// </summary>
 internal static class ActionCatalog
 {
@@ -68,10 +69,11 @@ internal static class ActionCatalog
             throw HttpErrorException.NotFound($"There is no action {name}.");
         await consoleRequest.ReadReportAsync();
         var change = await prepare(consoleRequest);
+        consoleRequest.Query.Text(ShownWarnings.Parameter);
         consoleRequest.Query.RefuseUnknown();
         // An older PD would make the change instead of checking it.
         var canCheck = consoleRequest.Report.Cluster.Versions?.Version >= ClusterVersions.Third;
-        if (change.CheckAsync is null || !canCheck || HttpMethods.IsPost(consoleRequest.Http.Request.Method))
+        if (change.CheckAsync is null || !canCheck)
             return change;
         return change with { Warnings = [.. await change.CheckAsync(), .. change.Warnings] };
     }

@@ -8,13 +8,16 @@ namespace TiKvActors.WebConsole.Actions;
 /// <param name="ApplyAsync">Makes the change, and returns a sentence about the outcome.</param>
 public sealed record ConsoleAction(string Title, IReadOnlyList<string> Effects, Func<Task<string>> ApplyAsync)
 {
-    /// <summary>Why the change may make the cluster unavailable now, or lose data.</summary>
+    /// <summary>Why the change may make the cluster unavailable now, or lose data. Each must be confirmed.</summary>
     public IReadOnlyList<string> Warnings { get; init; } = [];
 
     /// <summary>
     /// Asks PD whether it would accept the change, and throws if not. Returns further warnings. Null if PD isn't asked.
     /// </summary>
     public Func<Task<IEnumerable<string>>>? CheckAsync { get; init; }
+
+    /// <summary>Parameters for the confirmation, which limit the change to what the dialog has described.</summary>
+    public IReadOnlyList<(string Name, object? Value)> Scope { get; init; } = [];
 
     /// <summary>Whether the change can't be undone.</summary>
     public bool IsDestructive { get; init; }

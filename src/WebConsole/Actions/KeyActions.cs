@@ -1,3 +1,4 @@
+using System.Text;
 using Microsoft.AspNetCore.Http;
 using TiKvActors.Client.Tables;
 using TiKvActors.Protocol;
@@ -12,9 +13,7 @@ internal static class KeyActions
     public static Task<ConsoleAction> PutAsync(ConsoleRequest consoleRequest)
     {
         var key = Find(consoleRequest);
-        var value = consoleRequest.Query.Bytes("value") ?? [];
-        if (!consoleRequest.Query.Has("value"))
-            throw Query.Missing("value");
+        var value = ReadValue(consoleRequest.Query);
         var client = consoleRequest.Client(key.Keyspace);
         return Task.FromResult(
             new ConsoleAction(
@@ -24,7 +23,7 @@ internal static class KeyActions
                         + (
                             value.Length == 0
                                 ? "an empty value."
-                                : $"a value of {Format.Count(value.Length, "byte")}: {Format.Preview(value)}"
+                                : $"a value of {Format.Count(value.Length, "byte")}: {Format.Value(value)}"
                         ),
                     key.Kind == KeyKind.Raw
                         ? "If it has a value, that value and its TTL are lost."
@@ -96,6 +95,16 @@ internal static class KeyActions
     /// <inheritdoc cref="StoredTable.DirectWriteError"/>
     public static string? DirectWriteError(UserKey key) =>
         key.Kind != KeyKind.Raw && StoredTable.DirectWriteError(key.Key) is { } error ? Format.Sentence(error) : null;
+
+    /// <summary>Reads a value as it was typed, unless the user has asked for escapes.</summary>
+    private static byte[] ReadValue(Query query)
+    {
+        if (!query.Has("value"))
+            throw Query.Missing("value");
+        return query.Text("escaped") == "yes"
+            ? query.Bytes("value") ?? []
+            : Encoding.UTF8.GetBytes(query.Text("value") ?? "");
+    }
 
     /// <returns>The warnings for a write or a deletion.</returns>
     /// <exception cref="HttpErrorException">The key belongs to a table, and the action is not forced.</exception>

@@ -1,4 +1,5 @@
 using TiKvActors.Client;
+using TiKvActors.Client.Queues;
 using TiKvActors.Client.Tables;
 using TiKvActors.WebConsole.Cluster;
 using TiKvActors.WebConsole.Web;
@@ -8,6 +9,8 @@ namespace TiKvActors.WebConsole.Actions;
 /// <summary>The actions on queues. Each takes the parameters <c>keyspace</c> and <c>name</c>.</summary>
 internal static class QueueActions
 {
+    private const string Until = "until";
+
     public static Task<ConsoleAction> PauseAsync(ConsoleRequest consoleRequest) =>
         SetPausedAsync(consoleRequest, "Pause", "No worker starts a job until you resume. Running jobs go on.", true);
 
@@ -19,7 +22,7 @@ internal static class QueueActions
     {
         var queue = await ConsoleQueue.FindAsync(consoleRequest);
         var id = consoleRequest.Query.Text("id");
-        var control = queue.Control;
+        var control = await ControlAsync(consoleRequest, queue);
         return new ConsoleAction(
             $"Retry {(id is null ? "all dead letters" : "a dead letter")} of {queue}",
             [$"{(id is null ? "Each one" : $"Job {StoredTable.Escape(id)}")} is due at once, with all its attempts."],
@@ -30,7 +33,10 @@ internal static class QueueActions
                     throw Gone("It is no longer a dead letter, or a later job waits under its id.");
                 return $"Retried {Format.Count(count, "job")}.";
             }
-        );
+        )
+        {
+            Scope = ScopeOf(control),
+        };
     }
 
     /// <summary>Takes the <c>id</c> and the <c>state</c> of a job, or neither for all dead letters.</summary>
@@ -39,7 +45,7 @@ internal static class QueueActions
         var queue = await ConsoleQueue.FindAsync(consoleRequest);
         var id = consoleRequest.Query.Text("id");
         var state = id is null ? JobState.Dead : consoleRequest.Query.Choice<JobState>("state") ?? JobState.Dead;
-        var control = queue.Control;
+        var control = await ControlAsync(consoleRequest, queue);
         return new ConsoleAction(
             $"Discard {(id is null ? "all dead letters" : "a job")} of {queue}",
             [$"{(id is null ? "Each one" : $"Job {StoredTable.Escape(id)}")} is deleted, and never runs again."],
@@ -53,8 +59,28 @@ internal static class QueueActions
         )
         {
             IsDestructive = true,
-            Warnings = state == JobState.Running ? ["Its handler runs on until its worker notices."] : [],
+            Scope = ScopeOf(control),
+            Warnings = (id, state) switch
+            {
+                (null, _) => [await DescribeLossAsync(control)],
+                (_, JobState.Running) => ["Its handler runs on until its worker notices."],
+                _ => [],
+            },
         };
+    }
+
+    /// <summary>Returns a control for the dead letters that existed when the dialog was opened.</summary>
+    private static async Task<QueueControl> ControlAsync(ConsoleRequest consoleRequest, ConsoleQueue queue) =>
+        consoleRequest.Query.Number(Until, max: (ulong)DateTimeOffset.MaxValue.UtcTicks - 1) is { } ticks
+            ? queue.ControlUntil(new DateTimeOffset((long)ticks, TimeSpan.Zero))
+            : await queue.Control.LimitToPresentAsync();
+
+    private static (string, object?)[] ScopeOf(QueueControl control) => [(Until, control.Until?.UtcTicks)];
+
+    private static async Task<string> DescribeLossAsync(QueueControl control)
+    {
+        var count = await control.CountDeadLettersAsync();
+        return $"This deletes {QueueSummary.TextOf(count)} dead letter{(count == 1 ? "" : "s")}. Later ones stay.";
     }
 
     private static HttpErrorException Gone(string reason) =>

@@ -65,8 +65,11 @@ function morph(node, wanted) {
   removeUntil(next, null);
 }
 
+// A row is known by its first link, and an action by its URL, so that the focus never passes to another object.
 function identity(node) {
-  return `${node.nodeName} ${node.id} ${node.dataset?.chart !== undefined} ${node.classList?.contains('alert')}`;
+  const link = node.nodeName === 'TR' ? node.querySelector('a') : node.matches?.('a[data-dialog]') ? node : null;
+  const kind = `${node.nodeName} ${node.id} ${node.dataset?.chart !== undefined} ${node.classList?.contains('alert')}`;
+  return `${kind} ${link?.getAttribute('href')}`;
 }
 
 function removeUntil(first, end) {
@@ -85,7 +88,7 @@ function setStale(reason) {
   const text = `${reason} The page is as it was at ${updatedAt.toISOString().slice(11, 19)} UTC.`;
   if (reason !== null && notice.textContent !== text)
     notice.textContent = text;
-  notice.hidden = reason === null || document.querySelector('#page [role=alert]') !== null;
+  notice.hidden = reason === null || document.querySelector('#page [role=alert]:not(.refusal)') !== null;
   document.body.classList.toggle('stale', !notice.hidden);
 }
 
@@ -162,13 +165,41 @@ document.addEventListener('click', event => {
   }
 });
 
+function urlOf(form) {
+  return form.method === 'post' ? form.action : `${form.action}?${new URLSearchParams(new FormData(form))}`;
+}
+
+// A search that is refused stays on its page, with what the user has typed.
+async function search(form) {
+  form.querySelector('.refusal')?.remove();
+  let reason;
+  try {
+    const { ok, page } = await fetchPage(urlOf(form));
+    if (ok)
+      return location.assign(urlOf(form));
+    reason = page.querySelector('#page [role=alert]').textContent;
+  } catch (error) {
+    reason = error.name === 'Error' ? error.message : 'This node does not respond.';
+  }
+  form.append(Object.assign(document.createElement('p'), { className: 'refusal alert alert-warning', role: 'alert', textContent: reason }));
+}
+
 document.addEventListener('submit', event => {
   const form = event.target;
-  if (!form.matches('[data-dialog]'))
-    return;
-  event.preventDefault();
-  const isPost = form.method === 'post';
-  showInDialog(isPost ? form.action : `${form.action}?${new URLSearchParams(new FormData(form))}`, isPost ? 'POST' : 'GET');
+  if (form.matches('[data-dialog]')) {
+    event.preventDefault();
+    showInDialog(urlOf(form), form.method.toUpperCase());
+  } else if (form.matches('[role=search]')) {
+    event.preventDefault();
+    search(form);
+  }
+});
+
+// A form that writes a key follows the keyspace and the kind that are chosen above it.
+document.addEventListener('change', ({ target }) => {
+  for (const field of document.querySelectorAll('[data-follows]'))
+    if (target.matches('[role=search] select') && field.name === target.name)
+      field.value = target.value;
 });
 
 document.addEventListener('DOMContentLoaded', () => {

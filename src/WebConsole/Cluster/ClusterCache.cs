@@ -14,6 +14,8 @@ internal sealed class ClusterCache
 
     public ClusterReport? Report { get; set; }
 
+    public QueueCheck Queues { get; } = new();
+
     /// <summary>The watches, which outlast the requests for their pages.</summary>
     public ConsoleWatches Views { get; } = new();
 }

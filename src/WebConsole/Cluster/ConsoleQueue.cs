@@ -10,7 +10,11 @@ namespace TiKvActors.WebConsole.Cluster;
 internal sealed record ConsoleQueue(string? Keyspace, QueueStore Store, ITransactionClient Transactions)
 {
     /// <summary>Its changes go on if the browser leaves.</summary>
-    public QueueControl Control => new(Store, Transactions, CancellationToken.None);
+    public QueueControl Control => ControlUntil(null);
+
+    /// <inheritdoc cref="QueueControl.Until"/>
+    public QueueControl ControlUntil(DateTimeOffset? until) =>
+        new(Store, Transactions, CancellationToken.None) { Until = until };
 
     public static (string? Keyspace, string Name) ReadQuery(Query query) =>
         (query.Text("keyspace"), query.Text("name") ?? throw Query.Missing("name"));

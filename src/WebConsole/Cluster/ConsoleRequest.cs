@@ -95,6 +95,9 @@ public sealed class ConsoleRequest : IAsyncDisposable
         _cache.Report = Report = await Admin.Monitoring.GetReportAsync(parts, Cancellation);
         if (Report.Identity is not { } identity)
             return;
+        var options = ClientOptions;
+        TikvClient Connect(string? keyspace) => new(options with { Keyspace = keyspace });
+        await _cache.Queues.AddToAsync(Report, Connect, QueueCheck.ShortWait, Options.ReadsData, Cancellation);
         var keyspaces =
             identity.ApiVersion == Protocol.Kvrpcpb.APIVersion.V2
                 ? (await AskPdAsync(admin => admin.Keyspaces.ListAsync(Cancellation))).Value

@@ -133,7 +133,7 @@ internal sealed class ConsoleWatches
                 change.Kind,
                 change.Key.ToArray(),
                 change.Kind is ChangeKind.Put or ChangeKind.Delete
-                    ? Format.Preview(change.Value.Span)
+                    ? Format.Value(change.Value.Span)
                     : $"up to {(change.EndKey.IsEmpty ? "(last)" : Format.Preview(change.EndKey.Span))}"
             );
     }

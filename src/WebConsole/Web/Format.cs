@@ -61,6 +61,26 @@ internal static class Format
         return text.EndsWith(' ') ? $@"{text[..^1]}\x20" : text;
     }
 
+    /// <summary>
+    /// Returns the first bytes of a value: printable text as it is, and anything else as <see cref="Preview"/> does.
+    /// </summary>
+    public static string Value(ReadOnlySpan<byte> bytes, int limit = 96) =>
+        AsText(bytes, limit) ?? Preview(bytes, limit);
+
+    /// <returns>Null if the first bytes of a value need escapes, or if it has spaces at its ends.</returns>
+    public static string? AsText(ReadOnlySpan<byte> bytes, int limit)
+    {
+        const int MaxUtf8Bytes = 4;
+        var first = bytes[..Math.Min(bytes.Length, limit)];
+        // The limit may be inside a character.
+        while (first.Length < bytes.Length && first.Length > limit - MaxUtf8Bytes && bytes[first.Length] >> 6 == 0b10)
+            first = first[..^1];
+        var text = Encoding.UTF8.GetString(first);
+        if (KeyText.Escape(first) != text.Replace(@"\", @"\\") || bytes is [(byte)' ', ..] or [.., (byte)' '])
+            return null;
+        return first.Length < bytes.Length ? $"{text}…" : text;
+    }
+
     /// <summary>Shortens a long key, but keeps the part in which it first differs from another one.</summary>
     public static string Distinguish(byte[] key, byte[] other)
     {

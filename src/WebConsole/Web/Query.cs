@@ -23,17 +23,8 @@ internal sealed class Query
     }
 
     /// <summary>Returns a URL with the parameters whose values are neither null nor empty.</summary>
-    public static string Url(string path, params IEnumerable<(string Name, object? Value)> parameters)
-    {
-        var query = string.Join(
-            '&',
-            parameters
-                .Select(p => (p.Name, Text: TextOf(p.Value)))
-                .Where(p => p.Text.Length > 0)
-                .Select(p => $"{p.Name}={Uri.EscapeDataString(p.Text)}")
-        );
-        return query.Length == 0 ? path : $"{path}?{query}";
-    }
+    public static string Url(string path, params IEnumerable<(string Name, object? Value)> parameters) =>
+        Join(path, NonEmpty(parameters));
 
     /// <summary>Writes a value as the methods of this class read it.</summary>
     public static string TextOf(object? value) =>
@@ -47,9 +38,9 @@ internal sealed class Query
 
     /// <summary>Returns a URL with these parameters, of which some are changed. Null removes a parameter.</summary>
     public string With(string path, params (string Name, object? Value)[] changes) =>
-        Url(
+        Join(
             path,
-            _given.Where(p => changes.All(c => c.Name != p.Key)).Select(p => (p.Key, (object?)p.Value)).Concat(changes)
+            _given.Where(p => changes.All(c => c.Name != p.Key)).Select(p => (p.Key, p.Value)).Concat(NonEmpty(changes))
         );
 
     /// <summary>Returns whether a parameter is given, even if it is empty.</summary>
@@ -85,7 +76,7 @@ internal sealed class Query
                     $"one of {string.Join(", ", Enum.GetValues<T>().Select(value => TextOf(value)))}"
                 );
 
-    /// <summary>Reads a key or a value: a tuple, or text in which <c>\xNN</c> represents a byte.</summary>
+    /// <summary>Reads a key: a tuple, or text in which <c>\xNN</c> represents a byte.</summary>
     public byte[]? Bytes(string name)
     {
         try
@@ -129,6 +120,15 @@ internal sealed class Query
     }
 
     public static HttpErrorException Missing(string name) => new($"The parameter {name} is missing.");
+
+    private static IEnumerable<(string Name, string Text)> NonEmpty(IEnumerable<(string Name, object? Value)> all) =>
+        all.Select(p => (p.Name, Text: TextOf(p.Value))).Where(p => p.Text.Length > 0);
+
+    private static string Join(string path, IEnumerable<(string Name, string Text)> parameters)
+    {
+        var query = string.Join('&', parameters.Select(p => $"{p.Name}={Uri.EscapeDataString(p.Text)}"));
+        return query.Length == 0 ? path : $"{path}?{query}";
+    }
 
     private static HttpErrorException Malformed(string name, string expected) =>
         new($"The parameter {name} must be {expected}.");

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using TiKvActors.Client.Cluster;
 using TiKvActors.Protocol.Keys;
@@ -35,7 +36,7 @@ internal sealed class MvccApi(ClusterConnection connection)
     /// </summary>
     public async IAsyncEnumerable<(byte[] Key, MvccInfo Info)> FindAsync(
         ulong startTimestamp,
-        [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken = default
+        [EnumeratorCancellation] CancellationToken cancellationToken = default
     )
     {
         await connection.OpenAsync(cancellationToken).ConfigureAwait(false);
@@ -74,6 +75,41 @@ internal sealed class MvccApi(ClusterConnection connection)
         ArgumentOutOfRangeException.ThrowIfLessThan(limit, 1);
         // The youngest lock comes first, so that it is removed when there are too many.
         var oldest = new PriorityQueue<LockInfo, ulong>();
+        await foreach (var held in ScanAllLocksAsync(cancellationToken).ConfigureAwait(false))
+        {
+            oldest.Enqueue(held, ulong.MaxValue - held.LockVersion);
+            if (oldest.Count > limit)
+                oldest.Dequeue();
+        }
+
+        return [.. oldest.UnorderedItems.Select(i => i.Element).OrderBy(l => l.LockVersion).Select(Describe)];
+    }
+
+    /// <summary>
+    /// Like <see cref="ListOldestLocksAsync"/>, but lists each transaction once: with its primary lock if it still has
+    /// that, and with the number of its locks.
+    /// </summary>
+    public async Task<IReadOnlyList<(HeldLock Lock, long Count)>> ListOldestTransactionsAsync(
+        int limit,
+        CancellationToken cancellationToken = default
+    )
+    {
+        var oldest = new SortedList<ulong, (LockInfo Lock, long Count)>();
+        await foreach (var held in ScanAllLocksAsync(cancellationToken).ConfigureAwait(false))
+        {
+            var (shown, count) = oldest.GetValueOrDefault(held.LockVersion, (held, 0));
+            oldest[held.LockVersion] = (held.Key == held.PrimaryLock ? held : shown, count + 1);
+            if (oldest.Count > limit)
+                oldest.RemoveAt(limit);
+        }
+
+        return [.. oldest.Values.Select(transaction => (Describe(transaction.Lock), transaction.Count))];
+    }
+
+    private async IAsyncEnumerable<LockInfo> ScanAllLocksAsync(
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
+    {
         var start = ByteString.Empty;
         var after = ByteString.Empty;
         Call? ofPage = null;
@@ -96,19 +132,13 @@ internal sealed class MvccApi(ClusterConnection connection)
             if (page.Error is { } error)
                 throw call.Refused(error.Abort);
             foreach (var held in page.Locks)
-            {
-                oldest.Enqueue(held, ulong.MaxValue - held.LockVersion);
-                if (oldest.Count > limit)
-                    oldest.Dequeue();
-            }
+                yield return held;
 
             after = page.Locks.Count < LocksPerPage ? ByteString.Empty : KeyRanges.After(page.Locks[^1].Key);
             start = after.IsEmpty ? region.Region.EndKey : RegionKeys.FromTxnKey(after);
             if (start.IsEmpty)
-                break;
+                yield break;
         }
-
-        return [.. oldest.UnorderedItems.Select(i => i.Element).OrderBy(l => l.LockVersion).Select(Describe)];
     }
 
     /// <param name="regionKey">A key in the form that PD uses; empty for the first region.</param>

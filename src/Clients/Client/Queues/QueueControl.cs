@@ -6,6 +6,23 @@ namespace TiKvActors.Client.Queues;
 /// <summary>What an operator does to a queue. Each call has transactions of its own, and needs no class.</summary>
 internal sealed class QueueControl(QueueStore store, ITransactionClient transactions, CancellationToken cancellation)
 {
+    /// <summary>Spares the dead letters that have failed after this time of <see cref="QueueClock"/>.</summary>
+    public DateTimeOffset? Until { get; init; }
+
+    /// <summary>Returns a control for the dead letters that exist now, for a change that waits for a user.</summary>
+    public async Task<QueueControl> LimitToPresentAsync()
+    {
+        using var snapshot = await transactions.SnapshotAsync(cancellation).ConfigureAwait(false);
+        return new(store, transactions, cancellation) { Until = TimestampLayout.TimeOf(snapshot.Timestamp) };
+    }
+
+    /// <summary>Counts the dead letters that it would change, up to <see cref="QueueReader.MaxCountedJobs"/>.</summary>
+    public Task<long> CountDeadLettersAsync()
+    {
+        var letters = Until is { } until ? QueueTable.Until(JobState.Dead, until) : QueueTable.All(JobState.Dead);
+        return store.Table.ByState.CountAsync(transactions, letters, QueueReader.MaxCountedJobs, cancellation);
+    }
+
     /// <summary>Pauses the queue, or resumes it.</summary>
     public Task SetPausedAsync(bool isPaused) =>
         TableCatalog
@@ -37,7 +54,7 @@ internal sealed class QueueControl(QueueStore store, ITransactionClient transact
     /// <param name="decide">Gets a timestamp of the present.</param>
     private Task<long> ChangeAsync(string? id, JobState state, Func<ulong, JobEvent> decide) =>
         id is null
-            ? store.ChangeOverdueAsync(transactions, JobState.Dead, (_, now) => decide(now), cancellation)
+            ? store.ChangeOverdueAsync(transactions, JobState.Dead, (_, now) => decide(now), cancellation, until: Until)
             : transactions.RunAsync(
                 own => ChangeAsync(own, id, state, decide),
                 TransactionOptions.Internal,
@@ -52,7 +69,7 @@ internal sealed class QueueControl(QueueStore store, ITransactionClient transact
     )
     {
         var job = await store.Table.Jobs.GetAsync(transaction, id, cancellation).ConfigureAwait(false);
-        if (job?.State != state)
+        if (job?.State != state || (state == JobState.Dead && job.Due > Until))
             return 0;
         var happening = decide(transaction.ReadTimestamp);
         return await store.ApplyAsync(transaction, id, happening, cancellation).ConfigureAwait(false) ? 1 : 0;

@@ -119,13 +119,14 @@ internal sealed class QueueStore
         JobState state,
         Func<JobRecord, ulong, JobEvent> decide,
         CancellationToken cancellation,
-        Action<JobRecord>? report = null
+        Action<JobRecord>? report = null,
+        DateTimeOffset? until = null
     )
     {
         ulong start;
         using (var snapshot = await transactions.SnapshotAsync(cancellation).ConfigureAwait(false))
             start = snapshot.Timestamp;
-        var now = TimestampLayout.TimeOf(start);
+        var now = until ?? TimestampLayout.TimeOf(start);
         var total = 0L;
         for (byte[]? last = null; ; )
         {

@@ -36,27 +36,29 @@ internal sealed record QueueSummary(string Name, QueueStatus? Status, string? Pr
 
     public static async Task<List<QueueSummary>> ListAsync(
         ITransactionClient transactions,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        int maxCountedJobs = QueueReader.MaxCountedJobs
     )
     {
         var summaries = new List<QueueSummary>();
         await foreach (
             var queue in FindAllAsync(StoredTable.ReaderOf(transactions), cancellation).ConfigureAwait(false)
         )
-            summaries.Add(await ReadAsync(transactions, queue, cancellation).ConfigureAwait(false));
+            summaries.Add(await ReadAsync(transactions, queue, cancellation, maxCountedJobs).ConfigureAwait(false));
         return summaries;
     }
 
     public static async Task<QueueSummary> ReadAsync(
         ITransactionClient transactions,
         QueueStore queue,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        int maxCountedJobs = QueueReader.MaxCountedJobs
     )
     {
         try
         {
             var status = await queue
-                .Reader.GetStatusAsync(transactions, QueueReader.MaxCountedJobs, cancellation)
+                .Reader.GetStatusAsync(transactions, maxCountedJobs, cancellation)
                 .ConfigureAwait(false);
             return new QueueSummary(queue.Name, status, status.FindProblem(queue.Name));
         }

@@ -218,8 +218,9 @@ internal static class QueueCommand
             if (id is null && StateOf(parsed) != JobState.Dead)
                 throw new CommandException(ExitCode.BadUsage, "--all discards only dead letters");
             var jobs = id is null ? "All dead letters are" : $"Job {StoredTable.Escape(id)} is";
+            var control = await target.Control.LimitToPresentAsync();
             await Confirmation.RequireAsync(parsed, output, $"{jobs} lost for good.", target.Cancellation);
-            var count = await target.Control.DiscardAsync(id, StateOf(parsed));
+            var count = await control.DiscardAsync(id, StateOf(parsed));
             if (count == 0 && id is not null)
                 throw new CommandException(
                     ExitCode.NotFound,

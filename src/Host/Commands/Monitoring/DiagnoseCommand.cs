@@ -5,6 +5,7 @@ using TiKvActors.Host.Bundles;
 using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
+using TiKvActors.WebConsole.Cluster;
 
 namespace TiKvActors.Host.Commands.Monitoring;
 
@@ -45,16 +46,14 @@ internal static class DiagnoseCommand
                 var output = common.Output(parsed);
                 var parts = file is null ? new NodeReportRequest { WithSettings = true } : SupportBundle.Parts;
                 var report = await tikv.Admin.Monitoring.GetReportAsync(parts, cancellation);
-                Add(report, await ClientPortCheck.RunAsync(report, tikv.Admin, cancellation));
-                Add(report, await CheckOldReporterAsync(report, tikv.Admin, cancellation));
-                Add(
+                report.Insert(await ClientPortCheck.RunAsync(report, tikv.Admin, cancellation));
+                report.Insert(await CheckOldReporterAsync(report, tikv.Admin, cancellation));
+                await new QueueCheck().AddToAsync(
                     report,
-                    await QueueCheck.RunAsync(
-                        report,
-                        tikv.Admin,
-                        name => common.ForKeyspace(parsed, name),
-                        cancellation
-                    )
+                    name => common.ForKeyspace(parsed, name),
+                    Timeout.InfiniteTimeSpan,
+                    namesQueues: true,
+                    cancellation
                 );
                 if (output.Json)
                     output.JsonLine(json => FindingPrinter.Write(json, report));
@@ -90,11 +89,5 @@ internal static class DiagnoseCommand
             return null;
         var access = await admin.Access.GetAsync(cancellation);
         return NodeMismatchChecks.Certificates(report.Nodes, new() { Policy = new() { IsEnabled = access.IsEnabled } });
-    }
-
-    private static void Add(ClusterReport report, Finding? finding)
-    {
-        if (finding is not null)
-            report.Findings.Insert(report.Findings.Count(other => other.Severity >= finding.Severity), finding);
     }
 }

@@ -4,6 +4,8 @@ using TiKvActors.Client;
 using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Commands.Regions;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Protocol;
+using TiKvActors.WebConsole.Cluster;
 
 namespace TiKvActors.Host.Commands.Monitoring;
 
@@ -46,12 +48,15 @@ internal static class TopCommand
                 await using var tikv = common.ForNodes(parsed);
                 var output = common.Output(parsed);
                 using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+                var queues = new QueueCheck();
                 var snapshots = WatchAsync(
                     tikv,
+                    report => queues.AddToAsync(report, Connect, QueueCheck.ShortWait, namesQueues: true, ending.Token),
                     TimeSpan.FromSeconds(parsed.GetValue(interval)),
                     parsed.GetValue(count),
                     ending.Token
                 );
+                TikvClient Connect(string? keyspace) => common.ForKeyspace(parsed, keyspace);
                 string Format(ReadOnlySpan<byte> key) => keys.Format(parsed, key);
                 try
                 {
@@ -78,19 +83,20 @@ internal static class TopCommand
     /// </exception>
     private static async IAsyncEnumerable<TopSnapshot> WatchAsync(
         TikvClient tikv,
+        Func<ClusterReport, Task> checkQueues,
         TimeSpan interval,
         int count,
         [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellation
     )
     {
         using var timer = new PeriodicTimer(interval);
-        yield return await TopSnapshot.TakeAsync(tikv, interval, cancellation);
+        yield return await TopSnapshot.TakeAsync(tikv, checkQueues, interval, cancellation);
         for (var taken = 1L; taken != count && await timer.WaitForNextTickAsync(cancellation); taken++)
         {
             TopSnapshot snapshot;
             try
             {
-                snapshot = await TopSnapshot.TakeAsync(tikv, interval, cancellation);
+                snapshot = await TopSnapshot.TakeAsync(tikv, checkQueues, interval, cancellation);
             }
             catch (TikvException e)
             {

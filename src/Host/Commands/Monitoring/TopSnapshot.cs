@@ -56,7 +56,12 @@ internal sealed record TopSnapshot(
     private static readonly TimeSpan _pdTimeout = TimeSpan.FromSeconds(2);
 
     /// <exception cref="TikvException">No node responds.</exception>
-    public static async Task<TopSnapshot> TakeAsync(TikvClient tikv, TimeSpan interval, CancellationToken cancellation)
+    public static async Task<TopSnapshot> TakeAsync(
+        TikvClient tikv,
+        Func<ClusterReport, Task> checkQueues,
+        TimeSpan interval,
+        CancellationToken cancellation
+    )
     {
         var parts = new NodeReportRequest
         {
@@ -66,6 +71,7 @@ internal sealed record TopSnapshot(
         var snapshot = new TopSnapshot(DateTimeOffset.Now, interval, report, [], report.PdError);
         if (report.PdError.Length > 0)
             return snapshot;
+        await checkQueues(report);
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         limit.CancelAfter(_pdTimeout);
         try

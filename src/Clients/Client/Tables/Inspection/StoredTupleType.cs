@@ -11,21 +11,28 @@ internal sealed class StoredTupleType(IReadOnlyList<string> elements)
 
     private static readonly Dictionary<string, Element> _known = new[]
     {
-        ElementsOf<string>(text => text),
-        ElementsOf<byte[]>(text => KeyText.Parse(text)),
-        ElementsOf<bool>(text => bool.Parse(text)),
-        ElementsOf<long>(text => (BigInteger)Int128.Parse(text, _culture)),
-        ElementsOf<float>(text => float.Parse(text, NumberStyles.Float, _culture)),
-        ElementsOf<double>(text => double.Parse(text, NumberStyles.Float, _culture)),
-        ElementsOf<decimal>(text => decimal.Parse(text, NumberStyles.Float, _culture), "G"),
-        ElementsOf<Guid>(text => Guid.Parse(text)),
+        ElementsOf<string>("text", text => text),
+        ElementsOf<byte[]>("bytes, each as \\xNN or as text", text => KeyText.Parse(text)),
+        ElementsOf<bool>("true or false", text => bool.Parse(text)),
+        ElementsOf<long>("a whole number, which for an enum is its value", text =>
+            (BigInteger)Int128.Parse(text, _culture)
+        ),
+        ElementsOf<float>("a number, such as 1.5", text => float.Parse(text, NumberStyles.Float, _culture)),
+        ElementsOf<double>("a number, such as 1.5", text => double.Parse(text, NumberStyles.Float, _culture)),
+        ElementsOf<decimal>("a number, such as 1.5", text => decimal.Parse(text, NumberStyles.Float, _culture), "G"),
+        ElementsOf<Guid>("a GUID of 32 hex digits", text => Guid.Parse(text)),
         ElementsOf<DateTime>(
+            "a time, such as 2027-01-31T12:00:00Z",
             text => DateTimeOffset.Parse(text, _culture, DateTimeStyles.AssumeUniversal),
             "yyyy-MM-ddTHH:mm:ss.FFFFFFFK"
         ),
-        ElementsOf<DateOnly>(text => DateOnly.Parse(text, _culture), "O"),
-        ElementsOf<TimeOnly>(text => TimeOnly.Parse(text, _culture), "HH:mm:ss.FFFFFFF"),
-        ElementsOf<TimeSpan>(text => TimeSpan.Parse(text, _culture), "c"),
+        ElementsOf<DateOnly>("a date, such as 2027-01-31", text => DateOnly.Parse(text, _culture), "O"),
+        ElementsOf<TimeOnly>(
+            "a time of day, such as 12:00:00",
+            text => TimeOnly.Parse(text, _culture),
+            "HH:mm:ss.FFFFFFF"
+        ),
+        ElementsOf<TimeSpan>("a duration, such as 1.02:30:00", text => TimeSpan.Parse(text, _culture), "c"),
     }
         .SelectMany(both => both)
         .ToDictionary(element => element.Encoding.ToString());
@@ -56,7 +63,7 @@ internal sealed class StoredTupleType(IReadOnlyList<string> elements)
         }
         catch (Exception e) when (e is FormatException or OverflowException)
         {
-            throw new InvalidRequestException($"\"{text}\" is not a {ElementType.KindOf(element.Type)}");
+            throw new InvalidRequestException($"\"{text}\" doesn't fit: this field takes {element.Takes}");
         }
     }
 
@@ -79,12 +86,19 @@ internal sealed class StoredTupleType(IReadOnlyList<string> elements)
         }
     }
 
-    private static Element[] ElementsOf<T>(Func<string, object> parse, string? format = null) =>
+    private static Element[] ElementsOf<T>(string takes, Func<string, object> parse, string? format = null) =>
         [
-            new(new ElementType(typeof(T), "a search"), typeof(T), parse, format),
-            new(new ElementType(typeof(Descending<T>), "a search"), typeof(T), parse, format),
+            new(new ElementType(typeof(T), "a search"), typeof(T), takes, parse, format),
+            new(new ElementType(typeof(Descending<T>), "a search"), typeof(T), takes, parse, format),
         ];
 
+    /// <param name="Takes">Describes valid texts to a user.</param>
     /// <param name="Format">The format of a type that is stored as an integer; null for other types.</param>
-    private sealed record Element(ElementType Encoding, Type Type, Func<string, object> Parse, string? Format);
+    private sealed record Element(
+        ElementType Encoding,
+        Type Type,
+        string Takes,
+        Func<string, object> Parse,
+        string? Format
+    );
 }
