@@ -139,8 +139,8 @@ internal sealed class JoinDriver(
             case JoinAction.StartMember when !_hasPdRole:
                 ChangeRole(RestartCause.BecomesPdNode, "this node becomes a PD node");
                 break;
-            case JoinAction.StartMember start:
-                context.ActorSelection("/user/tikv").Tell(start, context.Self);
+            case JoinAction.StartMember or JoinAction.StopMember:
+                context.ActorSelection("/user/tikv").Tell(action, context.Self);
                 break;
             case JoinAction.BecomeStore when _hasPdRole && membership.Owner.ChangesPdRole:
                 ChangeRole(RestartCause.BecomesStore, "the cluster has its PD nodes, so this node only stores data");

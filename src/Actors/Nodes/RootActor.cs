@@ -156,6 +156,13 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
                 else if (status.Parts is { } parts)
                     status.Parts = parts with { Member = StartMember(parts.State, member) };
                 return true;
+            case JoinAction.StopMember withdrawn:
+                if (_member?.Id != withdrawn.Id)
+                    return true;
+                _member = null;
+                if (status.Parts is { Member: not null })
+                    StopParts($"member {withdrawn.Id} of the meta group was removed before it was admitted");
+                return true;
             default:
                 return base.AroundReceive(receive, message);
         }

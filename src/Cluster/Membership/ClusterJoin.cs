@@ -221,6 +221,10 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
             case JoinAction.StartMember start when start.Id != _started?.Id:
                 Start(start);
                 break;
+            case JoinAction.StopMember:
+                _started = null;
+                Actions.Add(step);
+                break;
             case JoinAction.AskGroup when !_isAskingGroup:
                 _isAskingGroup = true;
                 Actions.Add(step);

@@ -28,6 +28,9 @@ internal abstract record JoinAction
     /// <param name="FirstMembers">The group's first configuration; empty if the group exists already.</param>
     public sealed record StartMember(ulong Id, IReadOnlyList<MetaMember> FirstMembers) : JoinAction;
 
+    /// <summary>Stop the node's member, which was removed before it was admitted, and so would wait for ever.</summary>
+    public sealed record StopMember(ulong Id) : JoinAction;
+
     /// <summary>Drop the role pd, because the meta group needs no member on this node.</summary>
     public sealed record BecomeStore : JoinAction;
 

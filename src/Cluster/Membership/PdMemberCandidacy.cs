@@ -18,6 +18,8 @@ internal static class PdMemberCandidacy
         var wanted = settings.HasStore ? settings.WantedMembers : MetaMemberCounts.Max;
         if (table.Members.LastOrDefault(m => !m.Removed && m.Address == settings.Self) is not { } assigned)
         {
+            if (node is { MemberId: not 0, Membership: { Added: false, First.Count: 0 } })
+                return new JoinAction.StopMember(node.MemberId);
             var hasVacancy = MemberTableRules.FinalSize(table) < wanted;
             return hasVacancy && isStarting && node.Membership is null ? Join(lostId: 0) : null;
         }

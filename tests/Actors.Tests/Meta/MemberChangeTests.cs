@@ -3,6 +3,7 @@ using Google.Protobuf;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Actors.Tests.Placement;
+using TiKvActors.Cluster.Membership;
 using TiKvActors.Cluster.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
@@ -77,6 +78,34 @@ public sealed class MemberChangeTests : IAsyncLifetime
         await _group.Nodes[2].StopAsync();
         await WriteAsync(four, 1);
         await pd.AllocateIdAsync(cluster);
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Node_stops_a_member_that_was_withdrawn_during_its_restart_and_can_take_another()
+    {
+        _group.Start();
+        await WriteAsync(_group.Nodes[0], 1);
+        var four = _group.Add(4);
+        four.Start();
+        await Eventually.TrueAsync(() => four.Tikv is { Parts: not null, IsAccepted: true }, "the new node is accepted");
+        var address = four.Tikv.Address;
+        await four.StopAsync();
+        Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[0], MemberActions.Add(4, address))).Verdict);
+        Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[0], MemberActions.Remove(4))).Verdict);
+        four.Start();
+        await Eventually.TrueAsync(() => four.Tikv is { Parts: not null, IsAccepted: true }, "the node is back");
+
+        // A node does this if it has seen the addition, but not yet the removal.
+        four.System.ActorSelection("/user/tikv").Tell(new JoinAction.StartMember(4, FirstMembers: []));
+
+        await Eventually.TrueAsync(() => four.Tikv.Engines?.MetaMembership is not null, "the member has started");
+        await Eventually.TrueAsync(
+            async () => four.Tikv.IsAccepted && await four.Tikv.CheckSafeToStopAsync() is [],
+            "the node is ready, and PD could choose it again"
+        );
+        Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[0], MemberActions.Add(5, address))).Verdict);
+        await BecomesAsync(5, Role.Voter, () => WriteAsync(four, 1));
     }
 
     [Fact]

@@ -16,6 +16,7 @@ internal sealed class ChangeScenario(World world)
 {
     public const string Profile = "operators-changes";
     public const string ChangeRefused = "changes: a leader refused a change";
+    public const string MemberWithdrawn = "changes: a node stopped a withdrawn member";
 
     private const string VacancyFilled = "changes: PD filled a vacancy";
     private const string MemberReplaced = "changes: PD replaced a member";
@@ -26,6 +27,7 @@ internal sealed class ChangeScenario(World world)
     public static readonly IReadOnlyList<string> Probes =
     [
         ChangeRefused,
+        MemberWithdrawn,
         VacancyFilled,
         MemberReplaced,
         NodeRemoved,
@@ -97,6 +99,8 @@ internal sealed class ChangeScenario(World world)
             RemoveNode,
             RemoveNode,
             CancelRemoval,
+            RemoveAndCancel,
+            RemoveAndCancel,
             SetReplicas,
             SetReplicas,
             ChangeMember,
@@ -176,6 +180,30 @@ internal sealed class ChangeScenario(World world)
             );
         else if (MemberOf(machine) is { } member)
             Cluster.AskGroup(MemberActions.Add(member.Id, member.Address));
+    }
+
+    /// <summary>Cancels the removal of a PD node at any of the steps in which PD replaces its member.</summary>
+    private void RemoveAndCancel(Machine _)
+    {
+        var member = world.Pick(Members.ToList());
+        if (Machines.Find(m => m.Address == member.Address) is not { } machine)
+            return;
+        var revision = Cluster.MemberList.Revision;
+        var isReached = world.Pick<Func<bool>>([
+            () => Cluster.MemberList.Revision > revision,
+            () => _fleet.Processes.Any(p => p.AwaitsAdmission),
+            () => Cluster.MemberList.Revision > revision + 1,
+            () => Cluster.MemberList.Revision > revision + 2,
+        ]);
+        var deadline = world.Now + _quietTime;
+        RemoveNode(machine);
+        _fleet.WaitUntil("PD takes a step", () => isReached() || world.Now > deadline);
+        _fleet.Pause(maxSeconds: world.Pick([0, 4]));
+        if (Cluster.IsServing)
+            CancelRemoval(machine);
+        _fleet.Pause(maxSeconds: 10);
+        if (Cluster.IsServing && world.Chance(0.5))
+            RemoveNode(machine);
     }
 
     private void SetReplicas(Machine _) =>
@@ -309,6 +337,7 @@ internal sealed class ChangeScenario(World world)
             machine.Settings = machine.Settings with { Addresses = [.. Machines.Select(m => m.Address)] };
         if (state != Describe())
             Settle();
+        World.Check(!_fleet.Processes.Any(p => p.AwaitsAdmission), () => $"a member waits for ever: {_fleet}");
 
         string Describe() =>
             $"{Cluster.MemberList.Revision} {string.Join(' ', Cluster.Groups)} {_fleet.Processes.Count()}";

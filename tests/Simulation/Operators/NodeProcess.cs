@@ -35,6 +35,9 @@ internal sealed class NodeProcess
     private TimeSpan? _restartDeadline;
     private TimeSpan _restartsUntil;
 
+    /// <summary>When a new member has read its directory, and begins to ask for admission.</summary>
+    private TimeSpan _asksFrom;
+
     public NodeProcess(Fleet fleet, Machine machine)
     {
         _fleet = fleet;
@@ -82,6 +85,9 @@ internal sealed class NodeProcess
             Roles = { Sites.PdRole(Site) },
         };
 
+    /// <summary>Whether the node's member asks for admission. It responds to nothing else meanwhile.</summary>
+    public bool AwaitsAdmission => _admission is not null && !Volume.IsAdmitted;
+
     private World World => _fleet.World;
 
     private bool IsRestarting => World.Now < _restartsUntil;
@@ -94,7 +100,7 @@ internal sealed class NodeProcess
     {
         if (Cluster is not { Data: { } data } cluster || !cluster.Responds(this) || !_join.IsSettled)
             return false;
-        if (_settings.HasStore && !_isRegistered)
+        if (AwaitsAdmission || (_settings.HasStore && !_isRegistered))
             return false;
         if (
             PdMemberCandidacy.HasMember(Describe())
@@ -157,7 +163,7 @@ internal sealed class NodeProcess
         _join.Tick(Describe(), World.Now);
         _join.Actions.ForEach(Perform);
         _join.Actions.Clear();
-        if (_admission is not null && !Volume.IsAdmitted)
+        if (_admission is not null && !Volume.IsAdmitted && World.Now >= _asksFrom)
             SendHellos(_admission);
 
         var cluster = _fleet.Clusters.Find(c => c.Id == _groupId && c.Responds(this));
@@ -173,7 +179,9 @@ internal sealed class NodeProcess
         World.Trace($"{Address} restarts with the role pd");
         _lacksPdRole = false;
         _restartDeadline = null;
-        _restartsUntil = World.Now + World.Between(TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(4));
+        // PD gives up on a node whose restart outlasts store-disconnect-time.
+        var longest = TimeSpan.FromSeconds(World.Chance(0.1) ? 40 : 4);
+        _restartsUntil = World.Now + World.Between(TimeSpan.FromSeconds(1), longest);
         Leave();
     }
 
@@ -228,6 +236,11 @@ internal sealed class NodeProcess
                         Membership = new MetaMembership { MemberId = start.Id, Token = token },
                     };
                 _admission = new MetaAdmission(start.FirstMembers, Volume.Membership);
+                _asksFrom = World.Now + World.Between(TimeSpan.Zero, TimeSpan.FromSeconds(3));
+                break;
+            case JoinAction.StopMember:
+                World.Coverage.Count(ChangeScenario.MemberWithdrawn);
+                _admission = null;
                 break;
             case JoinAction.Refuse refuse:
                 _machine.Kill(refuse.Reason);
@@ -284,7 +297,10 @@ internal sealed class NodeProcess
             World.Check(cluster == _fleet.Production, () => $"{Address} serves a second cluster");
         }
 
-        Volume = Volume with { ClusterId = cluster.Id, MemberList = cluster.MemberList };
+        Volume = Volume with { ClusterId = cluster.Id };
+        // A node without a member learns of changes only from the responses to its occasional requests.
+        if (Volume.IsAdmitted || World.Chance(0.3))
+            Volume = Volume with { MemberList = cluster.MemberList };
         if (World.Chance(0.2))
             ReportVersion(cluster);
         if (!_settings.HasStore)

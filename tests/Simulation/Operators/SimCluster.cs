@@ -128,7 +128,9 @@ internal sealed class SimCluster
         while (MemberStep.NodeToAsk is { } address)
         {
             var node = _fleet.Reach(_pdNode!, address);
-            errors[address] = node is null ? "it does not respond" : Promises.CheckRestart(this, node);
+            errors[address] = node is null or { AwaitsAdmission: true }
+                ? "it does not respond"
+                : Promises.CheckRestart(this, node);
             MemberStep = _pd.CheckMembers(observed, World.Now);
         }
 
