@@ -19,11 +19,8 @@ internal sealed class DamagedFileException(string file) : StorageException($"{fi
 /// <summary>Thrown when the bytes read from disk are not what the store wrote.</summary>
 internal sealed class CorruptionException : StorageException
 {
-    /// <summary>The advice for a store that cannot continue because of damage.</summary>
-    public const string Remedy =
-        "This store must not be started again. Replace it by a new store, which copies the data from the other stores.";
-
-    internal const string RemedyForMissingFiles = $"If you still have the files, put them back. If not: {Remedy}";
+    /// <summary>The first advice. The node adds what to do otherwise, which depends on its cluster.</summary>
+    internal const string RemedyForMissingFiles = "If you still have the files, it is enough to put them back";
 
     public CorruptionException(string file, string what, Exception? cause = null)
         : base($"corruption in {file}: {what}", cause) { }

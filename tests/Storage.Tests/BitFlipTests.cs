@@ -123,7 +123,6 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
             var refusal = Assert.IsType<CorruptionException>(exception);
             // RocksDB reports an SST file by the name that it had in older versions, with another extension.
             Assert.Contains(Path.GetFileNameWithoutExtension(file), refusal.Message, StringComparison.Ordinal);
-            Assert.Contains(CorruptionException.Remedy, refusal.Message, StringComparison.Ordinal);
             // With the file back in its place, the store has everything.
             File.WriteAllBytes(file, kept);
             Assert.Equal("equal", Outcome("the file is back"));

@@ -228,19 +228,19 @@ public sealed class StoreEnginesTests : IDisposable
     }
 
     [Fact]
-    public void Directory_whose_pid_file_cannot_be_written_is_refused_and_not_left_locked()
+    public void Directory_whose_mark_cannot_be_written_is_refused_and_not_left_locked()
     {
         Needs.Unix("symbolic links");
         _store.Reopen();
         _store.Close();
-        var pid = Path.Combine(_store.Directory, "pid");
-        File.Delete(pid);
-        File.CreateSymbolicLink(pid, pid); // cannot be opened
-        Assert.Contains(pid, Assert.Throws<StorageException>(() => _store.Reopen()).Message);
-        File.Delete(pid);
-        Directory.CreateDirectory(pid);
+        var mark = Path.Combine(_store.Directory, "owner");
+        File.Delete(mark);
+        File.CreateSymbolicLink(mark, mark); // cannot be opened
+        Assert.Contains(mark, Assert.Throws<StorageException>(() => _store.Reopen()).Message);
+        File.Delete(mark);
+        Directory.CreateDirectory(mark);
         Assert.Throws<StorageException>(() => _store.Reopen());
-        Directory.Delete(pid);
+        Directory.Delete(mark);
         _store.Reopen();
     }
 

@@ -82,7 +82,7 @@ internal sealed class TestStore : IDisposable
         foreach (var folder in System.IO.Directory.GetDirectories(from))
             CopyFolder(folder, Path.Combine(to, Path.GetFileName(folder)), overwrite);
         foreach (var file in System.IO.Directory.GetFiles(from))
-            if (Path.GetFileName(file) is not ("LOCK" or "pid"))
+            if (Path.GetFileName(file) is not ("LOCK" or "owner"))
                 File.Copy(file, Path.Combine(to, Path.GetFileName(file)), overwrite);
     }
 

@@ -181,6 +181,10 @@ internal static class LogMessages
             directory
         );
 
+    /// <remarks>See docs/operating/configuration.md#file-systems.</remarks>
+    public static void DirectoryLost(this ILoggingAdapter log, string reason) =>
+        log.Error("TKA124 The node has lost its data directory: {Reason}", reason);
+
     /// <remarks>See docs/operating/recovery.md#a-node-has-lost-writes.</remarks>
     public static void NodeDamaged(this ILoggingAdapter log, string directory, Exception cause) =>
         log.Error(
@@ -253,12 +257,12 @@ internal static class LogMessages
     public static void HashedKeysDetected(this ILoggingAdapter log, string warning) =>
         log.Warning("TKA196 Some writes will fail in this API mode: {Warning}", warning);
 
-    public static void SstDamaged(this ILoggingAdapter log, string directory, string damage) =>
+    public static void SstDamaged(this ILoggingAdapter log, string directory, string damage, string remedy) =>
         log.Error(
-            "TKA150 An SST file in {Directory} is damaged. The node no longer compacts its data, and must be replaced "
-                + "(docs/operating/recovery.md#replace-a-damaged-store): {Damage}",
+            "TKA150 An SST file in {Directory} is damaged, so the node no longer compacts its data: {Damage}. {Remedy}",
             directory,
-            damage
+            damage,
+            remedy
         );
 
     /// <remarks>

@@ -30,7 +30,7 @@ internal static class NodeOutages
             yield return (
                 failure,
                 node.Damaged.IsCompleted
-                    ? "The store stays closed: replace it (docs/operating/recovery.md#replace-a-damaged-store)"
+                    ? "The store stays closed, and the node stops. Its log says what to do"
                     : "The store is closed, and tries to open again: check its disk, and the node's log"
             );
         }

@@ -119,7 +119,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv)
             yield return $"the store refuses new data, because {full}. Free some space, or add a store";
         if (tikv.Engines?.Data.Damage is { } damage)
             yield return $"an SST file is damaged: {damage}. "
-                + "Replace the store (docs/operating/recovery.md#replace-a-damaged-store)";
+                + DirectoryPeers.RemedyForDamage(tikv.Settings.DataDirectory);
         else if (tikv.Counters.DamagedReplicas is > 0 and var damaged)
             yield return $"{damaged} of the store's replicas are damaged. PD replaces them; then replace the store";
         foreach (var warning in NodeOutages.Warnings(tikv))

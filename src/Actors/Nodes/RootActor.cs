@@ -31,7 +31,7 @@ namespace TiKvActors.Actors.Nodes;
 /// keeps no data, only the actors that forward requests to the cluster run.
 /// <code>
 ///   Opening ──► Serving ──(an engine failed, or a part stopped)──► Stopping ──► Closing ──► Opening
-///      └────────────────────────(a file is damaged)───────────────────────────────┴──► Damaged
+///      └───────────(a file is damaged, or another process has the directory)──────┴──► Damaged
 /// </code>
 /// </summary>
 internal sealed class RootActor(TikvExtension extension, EngineOwner owner, NodeStatus status, MonotonicClock clock)
@@ -207,7 +207,7 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
                 if (!DiskErrors.IsDamage(failed.Cause))
                     _log.NodeOpenFailed(_settings.DataDirectory, failed.Cause);
                 status.ClosedReason = failed.Cause.Message;
-                status.Started.TrySetException(failed.Cause);
+                status.Started.TrySetException(WithRemedy(failed.Cause));
                 OpenLater(failed.Cause);
                 break;
             case OpenNow:
@@ -223,18 +223,22 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
     {
         if (DiskErrors.IsDamage(failure))
         {
-            _log.NodeDamaged(_settings.DataDirectory, failure!);
+            var explained = WithRemedy(failure!);
+            _log.NodeDamaged(_settings.DataDirectory, explained);
             Become(Damaged);
-            // A failed write says what is damaged, but not what to do.
-            status.Damaged.TrySetResult(
-                failure is StorageException ? failure.Message : $"{failure!.Message}. {CorruptionException.Remedy}"
-            );
+            status.Damaged.TrySetResult(explained.Message);
             return;
         }
 
         Timers.StartSingleTimer("open", new OpenNow(), _settings.Store.EngineRestartBackoff);
         Become(Opening);
     }
+
+    /// <summary>Adds what to do about damage. The error of a stale directory already says that.</summary>
+    private Exception WithRemedy(Exception failure) =>
+        DiskErrors.IsDamage(failure) && failure is not StaleDirectoryException
+            ? DirectoryPeers.WithRemedy(failure, DirectoryPeers.RemedyForDamage(_settings.DataDirectory))
+            : failure;
 
     /// <summary>
     /// Does nothing until the process is started again: with damaged files the store's behaviour would be
@@ -357,7 +361,11 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
                 break;
             case SstDamaged table:
                 if (table != _loggedDamage)
-                    _log.SstDamaged(_settings.DataDirectory, table.Damage);
+                    _log.SstDamaged(
+                        _settings.DataDirectory,
+                        table.Damage,
+                        DirectoryPeers.RemedyForDamage(_settings.DataDirectory)
+                    );
                 _loggedDamage = table;
                 break;
             default:
@@ -408,6 +416,12 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
     {
         switch (message)
         {
+            case Closed when _engines!.LossReason is { } loss:
+                _log.DirectoryLost(loss);
+                Become(Damaged);
+                status.ClosedReason = loss;
+                status.Damaged.TrySetResult(loss);
+                break;
             case Closed:
                 _engines = null;
                 OpenLater(_failure);

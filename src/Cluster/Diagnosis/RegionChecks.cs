@@ -129,7 +129,9 @@ internal static class RegionChecks
             return Warning(
                     CheckNames.Disks,
                     $"files of {names} are damaged",
-                    $"replace {names} (docs/operating/recovery.md#replace-a-damaged-store)"
+                    report.Stores.Count == 1
+                        ? "restore a backup, or export the other keys (docs/operating/recovery.md#replace-a-damaged-store)"
+                        : $"replace {names} (docs/operating/recovery.md#replace-a-damaged-store)"
                 )
                 .Quoting(stores.Select(s => s.Damage));
         }

@@ -1,6 +1,8 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
+using System.Diagnostics;
 using TiKvActors.Actors.Meta;
+using TiKvActors.Actors.Nodes;
 using TiKvActors.Client.Transport;
 using TiKvActors.Cluster.Membership;
 using TiKvActors.Host.Commands.Common;
@@ -28,6 +30,9 @@ internal static class TemporaryNode
 
     private static readonly TimeSpan _readyTimeout = TimeSpan.FromMinutes(1);
 
+    /// <summary>A live owner changes its mark within this time.</summary>
+    private static readonly TimeSpan _silentWait = TimeSpan.FromSeconds(2);
+
     /// <returns>Null unless <c>--data</c> names a data directory that no process uses.</returns>
     /// <exception cref="CommandException">The directory belongs to a cluster of several nodes.</exception>
     public static async Task<TikvNode?> StartIfStoppedAsync(
@@ -39,10 +44,10 @@ internal static class TemporaryNode
         if (
             DataDirectoryOption.Read(parsed) is not { } directory
             || !StoreEngines.Exist(directory)
-            || StoreDirectory.CheckUnlocked(directory) is not null
+            || await IsInUseAsync(directory, messages, cancellation)
         )
             return null;
-        if (PrivateNode.HasOtherMembers(directory))
+        if (DirectoryPeers.Exist(directory))
             throw new CommandException(
                 ExitCode.Failed,
                 $"--data {directory}: its cluster has other nodes. Start them, and give PD's address with --endpoint"
@@ -93,6 +98,27 @@ internal static class TemporaryNode
         {
             await node.DisposeAsync();
             throw;
+        }
+    }
+
+    private static async Task<bool> IsInUseAsync(string directory, TextWriter messages, CancellationToken cancellation)
+    {
+        var waiting = Stopwatch.StartNew();
+        var isAnnounced = false;
+        while (true)
+        {
+            var owner = StoreDirectory.FindOwner(directory);
+            if (owner != OwnerState.Unknown)
+                return owner == OwnerState.Alive;
+            if (!isAnnounced && waiting.Elapsed > _silentWait)
+            {
+                isAnnounced = true;
+                new Output(TextWriter.Null, messages, json: false).Message(
+                    $"the last node in {directory} did not stop cleanly. Making sure that it has ended ..."
+                );
+            }
+
+            await Task.Delay(OwnerMarkObserver.PollInterval, cancellation);
         }
     }
 

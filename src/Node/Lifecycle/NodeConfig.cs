@@ -45,7 +45,7 @@ internal sealed record NodeConfig(Config Hocon, IReadOnlyList<Setup> Setups, Cli
             throw new ConfigurationException(OneSerializationSetup);
         var grpc = ClientPortSettings.From(config);
         var directory = config.GetString("tikv.data-directory", "");
-        if (config.GetBoolean(PrivateNode.AllowedPath, false) && !PrivateNode.HasOtherMembers(directory))
+        if (config.GetBoolean(PrivateNode.AllowedPath, false) && !DirectoryPeers.Exist(directory))
         {
             config = PrivateNode.Transport.WithFallback(config);
             grpc = grpc with { IsPrivate = true };

@@ -41,8 +41,8 @@ internal sealed class PredecessorWait(Action<string> report, CancellationToken c
         while (waiting.Elapsed < Timeout && FindBlocker(directory, ports) is not null)
             await Task.Delay(_pollInterval, cancellationToken).ConfigureAwait(false);
         IsWaiting = false;
-        if (!StoreDirectory.IsLockedByThisProcess(directory) && StoreDirectory.CheckUnlocked(directory) is { } inUse)
-            throw new StorageException($"{inUse}: {StoreDirectory.InUseRemedy}");
+        if (!StoreDirectory.IsLockedByThisProcess(directory) && IsInUse(directory))
+            throw new StorageException($"{StoreDirectory.DescribeUse(directory)}: {StoreDirectory.InUseRemedy}");
     }
 
     private static string? FindBlocker(string directory, List<(string Host, int Port)> ports)
@@ -54,8 +54,11 @@ internal sealed class PredecessorWait(Action<string> report, CancellationToken c
         var inUse = ports
             .Where(p => WebServer.IsPortInUse(p.Host, p.Port))
             .Select(p => $"port {p.Port} on {p.Host} is in use");
-        return StoreDirectory.CheckUnlocked(directory) ?? inUse.FirstOrDefault();
+        return IsInUse(directory) ? StoreDirectory.DescribeUse(directory) : inUse.FirstOrDefault();
     }
+
+    private static bool IsInUse(string directory) =>
+        StoreDirectory.FindOwner(directory) is OwnerState.Alive or OwnerState.Unknown;
 
     private static IEnumerable<(string Host, int Port)> PortsOf(NodeConfig node)
     {

@@ -1,10 +1,6 @@
 using Akka.Configuration;
 using TiKvActors.Actors.Configuration;
-using TiKvActors.Actors.Meta;
-using TiKvActors.Actors.Stores;
-using TiKvActors.Cluster.Membership;
 using TiKvActors.Node.Grpc;
-using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Node.Lifecycle;
 
@@ -49,17 +45,4 @@ internal static class PrivateNode
             .Of(given)
             .Where(setting => setting.Value is not ("" or "0" or "[]"))
             .Any(setting => _networkSettings.Any(prefix => setting.Key.StartsWith(prefix, StringComparison.Ordinal)));
-
-    /// <summary>Returns whether a data directory names another store or PD member. Needs no lock.</summary>
-    /// <exception cref="Storage.CorruptionException"/>
-    public static bool HasOtherMembers(string directory)
-    {
-        var storeId = StoreEngines.PeekIdent(directory)?.StoreId;
-        if (StoreEngines.PeekMetaMembership(directory) is not { } own)
-            return storeId is not null;
-        var hasOtherPd = MemberCache.Peek(directory) is { } latest
-            ? MemberTableRules.Present(latest.Table).Any(member => member.Id != own.MemberId)
-            : own.Added || own.First.Count > 1;
-        return hasOtherPd || StoreAddressFile.Load(directory).Read().Any(store => store.Id != storeId);
-    }
 }

@@ -51,8 +51,23 @@ internal static partial class DurableFile
     public static void CreatePrivateDirectory(string path)
     {
         CreateDirectory(path);
-        if (!OperatingSystem.IsWindows())
+        if (OperatingSystem.IsWindows())
+            return;
+        try
+        {
             File.SetUnixFileMode(path, Private);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // On some mounts, such as SMB shares, the mount's options decide the mode. Its group was chosen on purpose.
+            const UnixFileMode Others = UnixFileMode.OtherRead | UnixFileMode.OtherWrite | UnixFileMode.OtherExecute;
+            if ((File.GetUnixFileMode(path) & Others) != 0)
+                throw new IOException(
+                    $"every user of this machine can enter {path}, and chmod is refused there. Mount the file system "
+                        + "with dir_mode=0700 and this user's uid, or make this user the directory's owner",
+                    e
+                );
+        }
     }
 
     /// <summary>Makes the file names in a directory durable. Windows does that on its own.</summary>

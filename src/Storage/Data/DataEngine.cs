@@ -20,6 +20,7 @@ internal sealed partial class DataEngine : IDataEngine
     private readonly SyncWatermark _watermark;
     private readonly ColumnFamilyHandle[] _families;
     private readonly string _path;
+    private readonly Action _confirmOwner;
     private readonly RangeTombstoneCounter _tombstones = new();
     private readonly Lock _syncGate = new();
     private readonly EngineWatchdog _watch;
@@ -33,8 +34,16 @@ internal sealed partial class DataEngine : IDataEngine
     private long _syncedWrites;
     private long _syncs;
 
-    internal DataEngine(string path, string stagingFolder, SharedBlockCache cache, StoreEnginesOptions options)
+    /// <param name="confirmOwner">Throws if another process has opened the directory.</param>
+    internal DataEngine(
+        string path,
+        string stagingFolder,
+        SharedBlockCache cache,
+        StoreEnginesOptions options,
+        Action confirmOwner
+    )
     {
+        _confirmOwner = confirmOwner;
         _path = path;
         FailPoints = options.FailPoints;
         _gate = new EngineRefCount($"data engine {path}");
@@ -350,10 +359,22 @@ internal sealed partial class DataEngine : IDataEngine
         }
     }
 
-    private void Fail(EngineFailedException failure)
+    internal void Fail(EngineFailedException failure)
     {
         if (Interlocked.CompareExchange(ref _failure, failure, null) is null)
             _failed.TrySetResult(failure);
+    }
+
+    private void ConfirmOwner()
+    {
+        try
+        {
+            _confirmOwner();
+        }
+        catch (Exception e) when (e is StorageException or IOException or UnauthorizedAccessException)
+        {
+            Fail(new EngineFailedException($"the data engine {_path} cannot write: {e.Message}", e));
+        }
     }
 
     private void Change(Action change, bool isWatched = true)
@@ -362,6 +383,7 @@ internal sealed partial class DataEngine : IDataEngine
         var call = isWatched ? _watch.Begin() : 0;
         try
         {
+            ConfirmOwner();
             if (Volatile.Read(ref _failure) is { } failure)
                 throw new EngineFailedException(failure.Message, failure);
             change();

@@ -87,6 +87,22 @@ internal sealed class EngineFiles(
         return true;
     }
 
+    /// <summary>Stops RocksDB's flushes, compactions and deletions of files. Never close it afterwards.</summary>
+    public void Abandon()
+    {
+        if (!gate.TryEnter())
+            return;
+        try
+        {
+            Native.Instance.rocksdb_cancel_all_background_work(db.Handle, wait: 0);
+            Native.Instance.rocksdb_disable_file_deletions(db.Handle);
+        }
+        finally
+        {
+            gate.Exit();
+        }
+    }
+
     private bool CompactOnThread(ColumnFamilyHandle family, byte[] start, byte[] end, Func<bool> mustStop)
     {
         var native = Native.Instance;

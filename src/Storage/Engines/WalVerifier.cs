@@ -122,13 +122,10 @@ internal static class WalVerifier
             return;
         var name = File.ReadAllText(current).TrimEnd('\n');
         if (!name.StartsWith("MANIFEST-", StringComparison.Ordinal))
-            throw new CorruptionException(current, $"the file names no MANIFEST. {CorruptionException.Remedy}");
+            throw new CorruptionException(current, "the file names no MANIFEST");
         var manifest = Path.Combine(directory, name);
         if (!File.Exists(manifest))
-            throw new CorruptionException(
-                current,
-                $"the file names {name}, which does not exist. {CorruptionException.Remedy}"
-            );
+            throw new CorruptionException(current, $"the file names {name}, which does not exist");
         CutZeroedEnd(manifest);
         if (
             Check(manifest) is { } damage
@@ -204,7 +201,7 @@ internal static class WalVerifier
         };
 
     private static CorruptionException Refusal(WalDamage damage, string reason) =>
-        new(damage.File, $"offset {damage.Offset}: {damage.What}, and {reason}. {CorruptionException.Remedy}");
+        new(damage.File, $"offset {damage.Offset}: {damage.What}, and {reason}");
 
     private static List<string> FilesOf(string directory) =>
         Directory.Exists(directory)

@@ -40,7 +40,8 @@ internal sealed partial class JournalEngine
     /// <summary>The numbers of the ids that were purged, and whose events may still be in SST files.</summary>
     private readonly ConcurrentQueue<ulong> _purged = new();
 
-    internal JournalEngine(string path, SharedBlockCache cache, StoreEnginesOptions options)
+    /// <param name="confirmOwner">Throws if another process has opened the directory.</param>
+    internal JournalEngine(string path, SharedBlockCache cache, StoreEnginesOptions options, Action confirmOwner)
     {
         _path = path;
         _failPoints = options.FailPoints;
@@ -77,7 +78,10 @@ internal sealed partial class JournalEngine
             batch =>
             {
                 _failPoints.Hit(FailPoints.JournalCommit);
+                confirmOwner();
                 WriteDurably(batch);
+                // The process may have been paused during the write, whose file a new owner has replaced.
+                confirmOwner();
                 _failPoints.Hit(WrittenFailPoint);
                 History.Advance(_watermark.Number);
             },

@@ -77,11 +77,7 @@ internal static class DiskErrors
                     $"{e.Message.TrimEnd('.')}. {CorruptionException.RemedyForMissingFiles}",
                     e
                 ),
-            RocksDbException when IsDamage(e) => new CorruptionException(
-                place,
-                $"{e.Message}. {CorruptionException.Remedy}",
-                e
-            ),
+            RocksDbException when IsDamage(e) => new CorruptionException(place, e.Message, e),
             IOException { HResult: NoKey or UnnamedError } when OperatingSystem.IsLinux() => new StorageException(
                 $"{place} cannot be opened ({e.Message}), probably because it is encrypted and its key is missing. "
                     + "Unlock it, for example with fscrypt unlock, then start the store again.",

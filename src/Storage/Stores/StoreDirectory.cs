@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Globalization;
 using System.Text;
 using Google.Protobuf;
 using TiKvActors.Protocol;
@@ -12,7 +11,7 @@ namespace TiKvActors.Storage.Stores;
 /// A store's directory on disk:
 /// <code>
 /// LOCK       held open and locked by the process that uses the directory
-/// pid        the id of that process, or of the last one that did; only to name it in an error
+/// owner      changed every second by that process, for mounts without locks (OwnerMark)
 /// meta       MetaMembership, on members of the meta group
 /// members    MetaMemberList, on nodes that have learnt of changes of the meta group (Actors)
 /// identity   StoreIdentity: format and cluster version, and, once known, cluster id, store id, API mode. Written before anything else
@@ -35,19 +34,28 @@ internal sealed class StoreDirectory : IDisposable
     private const string IdentityName = "identity";
     private const string MetaName = "meta";
 
-    /// <summary>The locks of this process. A pid file can't tell, because processes in containers share ids.</summary>
+    /// <summary>The locks of this process. The mark can't tell, because processes in containers share ids.</summary>
     private static readonly ConcurrentDictionary<string, FileStream> _ownLocks = new();
+
+    /// <summary>The file systems that belong to one kernel, so that its locks reach every process that uses them.</summary>
+    private static readonly string[] _localFileSystems =
+    [
+        .. "ext2 ext3 ext4 xfs btrfs zfs f2fs tmpfs overlay overlayfs apfs hfs NTFS ReFS".Split(' '),
+    ];
 
     private readonly FileStream _lock;
 
-    private StoreDirectory(string path, FileStream held)
+    private StoreDirectory(string path, FileStream held, OwnerMark owner)
     {
         Root = path;
+        Owner = owner;
         _lock = held;
         _ownLocks[path] = held;
     }
 
     public string Root { get; }
+
+    public OwnerMark Owner { get; }
 
     public string Data => Path.Combine(Root, "data");
 
@@ -66,23 +74,40 @@ internal sealed class StoreDirectory : IDisposable
 
     public static bool IsLockedByThisProcess(string root) => _ownLocks.ContainsKey(Path.GetFullPath(root));
 
-    /// <summary>Checks that no process has locked the directory. Writes nothing.</summary>
-    /// <returns>A message that names the process; null if there is none.</returns>
-    public static string? CheckUnlocked(string root)
+    /// <summary>Looks for a process that uses the directory. Doesn't wait, and writes nothing.</summary>
+    public static OwnerState FindOwner(string root)
     {
+        root = Path.GetFullPath(root);
         try
         {
-            File.OpenHandle(LockFile(root)).Dispose();
-            return null;
+            using var shared = File.Exists(LockFile(root)) ? File.OpenHandle(LockFile(root)) : null;
+            return OwnerMarkObserver.Observe(root, shared is not null && IsLockReliable(root));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // Lock creates a missing file, and reports all other errors.
-            return e is IOException error && IsLockedByAnother(error) ? DescribeUse(root) : null;
+            // Lock reports all other errors.
+            return e is IOException error && IsLockedByAnother(error) ? OwnerState.Alive : OwnerState.None;
         }
     }
 
-    /// <summary>Locks the directory. Creates it if it doesn't exist.</summary>
+    /// <summary>Says that a directory is in use, and by which process if that can be read.</summary>
+    public static string DescribeUse(string root)
+    {
+        var use = $"data directory {root} is in use";
+        try
+        {
+            return use + OwnerMarkText.Read(root)?.By;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return use;
+        }
+    }
+
+    /// <summary>
+    /// Locks the directory. Creates it if it doesn't exist. After a crash, this may block for
+    /// <see cref="OwnerMark.Lifetime"/>.
+    /// </summary>
     /// <exception cref="StorageException">The directory is in use, or has an unsupported format.</exception>
     public static StoreDirectory Lock(string path)
     {
@@ -101,8 +126,9 @@ internal sealed class StoreDirectory : IDisposable
         }
         try
         {
-            File.WriteAllText(PidFile(path), Environment.ProcessId.ToString(CultureInfo.InvariantCulture));
-            return new StoreDirectory(path, held);
+            var owner = OwnerMark.TryTake(path, IsLockReliable(path))
+                ?? throw new StorageException($"{DescribeUse(path)}: {InUseRemedy}");
+            return new StoreDirectory(path, held, owner);
         }
         catch
         {
@@ -171,10 +197,7 @@ internal sealed class StoreDirectory : IDisposable
         {
             return MetaMembership.Parser.Parse(File.ReadAllBytes(file)) is { MemberId: not 0 } membership
                 ? membership
-                : throw new CorruptionException(
-                    file,
-                    $"the file names no member. {CorruptionException.RemedyForMissingFiles}"
-                );
+                : throw new CorruptionException(file, "the file names no member");
         }
         catch (InvalidDataException e)
         {
@@ -201,8 +224,28 @@ internal sealed class StoreDirectory : IDisposable
 
     public void Dispose()
     {
+        Owner.Dispose();
         _ownLocks.TryRemove(KeyValuePair.Create(Root, _lock));
         _lock.Dispose();
+    }
+
+    /// <summary>Returns whether the lock that the caller holds excludes every other process.</summary>
+    private static bool IsLockReliable(string root)
+    {
+        var isShare = root.StartsWith(@"\\", StringComparison.Ordinal);
+        if (isShare || new DriveInfo(root) is not { DriveType: not DriveType.Network } drive)
+            return false;
+        if (!_localFileSystems.Contains(drive.DriveFormat))
+            return false;
+        try
+        {
+            File.OpenHandle(LockFile(root), share: FileShare.None).Dispose();
+            return false;
+        }
+        catch (IOException e) when (IsLockedByAnother(e))
+        {
+            return true;
+        }
     }
 
     /// <summary>The codes are EWOULDBLOCK on Linux and on macOS, and Windows's sharing violation.</summary>
@@ -217,29 +260,4 @@ internal sealed class StoreDirectory : IDisposable
     }
 
     private static string LockFile(string root) => Path.Combine(root, "LOCK");
-
-    private static string PidFile(string root) => Path.Combine(root, "pid");
-
-    private static string DescribeUse(string root) => $"data directory {root} is in use{DescribeLockOwner(root)}";
-
-    private static string DescribeLockOwner(string root)
-    {
-        try
-        {
-            if (
-                !int.TryParse(
-                    File.ReadAllText(PidFile(root)),
-                    NumberStyles.None,
-                    CultureInfo.InvariantCulture,
-                    out var process
-                )
-            )
-                return "";
-            return process == Environment.ProcessId ? $" by this process ({process})" : $" by process {process}";
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            return "";
-        }
-    }
 }

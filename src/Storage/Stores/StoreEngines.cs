@@ -44,12 +44,12 @@ internal sealed class StoreEngines : IDisposable
         Settings = options.Settings;
         var cache = options.BlockCache ?? new SharedBlockCache(options.Settings.BlockCacheBytes);
         Data = DiskErrors.TranslateErrors(directory.Data, () =>
-            new DataEngine(directory.Data, directory.Staging, cache, options)
+            new DataEngine(directory.Data, directory.Staging, cache, options, directory.Owner.Confirm)
         );
         try
         {
             Journal = DiskErrors.TranslateErrors(directory.Raft, () =>
-                new JournalEngine(directory.Raft, cache, options)
+                new JournalEngine(directory.Raft, cache, options, directory.Owner.Confirm)
             );
             _positions = new ObservedPositionsFile(directory.PositionsFile, Journal.History);
         }
@@ -59,9 +59,14 @@ internal sealed class StoreEngines : IDisposable
             Data.Close(Settings.CloseTimeout);
             throw;
         }
+
+        directory.Owner.Lost.Register(Abandon);
     }
 
     public string Directory => _directory.Root;
+
+    /// <summary>Not null once another process has opened the directory. The engines have then failed.</summary>
+    public string? LossReason => _directory.Owner.LossReason;
 
     /// <summary>
     /// Describes the ends of logs that could not be read when the engines were opened. A power failure or a bad disk
@@ -311,8 +316,16 @@ internal sealed class StoreEngines : IDisposable
         }
     }
 
+    private void Abandon()
+    {
+        Journal.Files.Abandon();
+        Data.Files.Abandon();
+        Data.Fail(new EngineFailedException(LossReason!, null));
+    }
+
     private void SaveIdentity(StoreIdentity identity)
     {
+        _directory.Owner.Confirm();
         _directory.WriteIdentity(identity);
         _identity = identity;
     }
@@ -351,7 +364,7 @@ internal sealed class StoreEngines : IDisposable
             throw new CorruptionException(
                 directory.Root,
                 $"the directory belongs to store {ident.StoreId}, but {missing} is missing. "
-                    + $"{CorruptionException.Remedy}"
+                    + CorruptionException.RemedyForMissingFiles
             );
         if (missing is not null && directory.ReadMeta() is { } member)
             throw new CorruptionException(
@@ -414,6 +427,9 @@ internal sealed class StoreEngines : IDisposable
 
     private void CloseEngines(TimeSpan timeout)
     {
+        // A closing RocksDB that finds its MANIFEST replaced writes its own again, which destroys the new owner's.
+        if (_directory.Owner.IsLost())
+            return;
         Journal.Close(timeout);
         Data.Close(timeout);
     }

@@ -236,7 +236,7 @@ internal sealed class TestNode(int number, int port, string directory, string ex
         [
             .. new DirectoryInfo(directory)
                 .GetFiles("*", SearchOption.AllDirectories)
-                .Where(f => f.Name is not ("LOCK" or "pid" or "LOG"))
+                .Where(f => f.Name is not ("LOCK" or "owner" or "LOG"))
                 // The node saves its evidence of writes at any time, and locks these files while it does.
                 .Where(f => f.Extension != ".tmp" || f.DirectoryName != directory)
                 .Select(f => (f.FullName, f.Extension == ".log" ? 0 : f.Length))

@@ -47,7 +47,7 @@ public sealed class DamageTests
             await using var playground = await StartAsync(data.Path, folder, Hocon, null);
             await playground.PrintsAsync($"node 3 is down: corruption in {file}: ");
             await playground.PrintsAsync(what);
-            await playground.PrintsAsync("Replace it by a new store");
+            await playground.PrintsAsync("Replace this store by a new one");
             await using var tikv = await ConnectAsync(playground);
             var client = tikv.Raw;
             await RowsAreThereAsync(client);

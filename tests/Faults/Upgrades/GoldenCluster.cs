@@ -66,7 +66,7 @@ internal sealed class GoldenCluster : RowTestBase, IAsyncDisposable
         await _client.Raw.PutAsync("timestamp", $"{await _client.Admin.GetTimestampAsync()}");
         await Task.WhenAll(Enumerable.Range(0, _nodes).Select(node => _servers[node].KillAsync()));
 
-        string[] unread = ["LOG*", "LOCK", "OPTIONS-*", "pid", "probe"];
+        string[] unread = ["LOG*", "LOCK", "OPTIONS-*", "owner", "probe"];
         foreach (
             var file in unread.SelectMany(name => Directory.GetFiles(_root.Path, name, SearchOption.AllDirectories))
         )

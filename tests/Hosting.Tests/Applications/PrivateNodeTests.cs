@@ -5,6 +5,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Actors.Identity;
+using TiKvActors.Actors.Nodes;
 using TiKvActors.Client;
 using TiKvActors.Host.Commands;
 using TiKvActors.Host.Server;
@@ -193,6 +194,30 @@ public sealed class PrivateNodeTests : IDisposable
         Assert.Equal(ClusterVersions.First, version.Status!.Version);
     }
 
+    [Fact]
+    public async Task Damaged_directory_is_told_to_restore_a_backup()
+    {
+        var data = _root.File("data");
+        using (var host = await StartAsync(data))
+        {
+            await PutAsync(host, "stock", "40");
+            await host.StopAsync();
+        }
+
+        foreach (var file in new[] { "raft/CURRENT", "data/CURRENT", "meta", "identity" })
+        {
+            var path = Path.Combine(data, file);
+            var whole = await File.ReadAllBytesAsync(path);
+            await File.WriteAllTextAsync(path, "garbage");
+
+            var (_, error) = await Programs.RunTkvAsync(1, "txn", "get", "stock", "--data", data);
+
+            Assert.Contains("restore a backup into a new one", error);
+            Assert.DoesNotContain("copies the data", error);
+            await File.WriteAllBytesAsync(path, whole);
+        }
+    }
+
     [Theory]
     [InlineData("not the data directory of a node", "--data", "nowhere")]
     [InlineData("--data is empty", "--data", "")]
@@ -232,7 +257,7 @@ public sealed class PrivateNodeTests : IDisposable
                 await Programs.RunTkvAsync(0, "ctl", "cluster", "remove", address, endpoint);
             await Task.WhenAll(hosts[1..].Select(host => host.WaitForShutdownAsync()))
                 .WaitAsync(2 * TestApplication.Timeout);
-            await Eventually.TrueAsync(() => !PrivateNode.HasOtherMembers(data), "the first node is alone");
+            await Eventually.TrueAsync(() => !DirectoryPeers.Exist(data), "the first node is alone");
         });
         Assert.Equal("40\n", await TkvAsync(data, "txn", "get", "stock"));
 

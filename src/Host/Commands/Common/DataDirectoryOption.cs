@@ -56,7 +56,8 @@ internal sealed class DataDirectoryOption : Option<string?>
         if (socket is null)
             throw new CommandException(
                 ExitCode.Failed,
-                $"{OptionName} {directory}: its node is starting or stopping, or is not private. "
+                $"{OptionName} {directory}: a node uses it, but has no socket here. It may be starting or stopping. "
+                    + "If it runs in a container or on another machine, run the command there. "
                     + "If it has ports, give PD's address with --endpoint"
             );
         try
