@@ -6,6 +6,7 @@ using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Network;
 using TiKvActors.Cluster.History;
 using TiKvActors.Protocol;
+using TiKvActors.Storage.Resources;
 using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Nodes;
@@ -56,6 +57,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
         {
             case TakeSample:
                 _records.History.Add(Sample());
+                NativeHeap.TrimIfNeeded(_tikv.Settings.Budget);
                 ScheduleSample();
                 break;
             case NodeReportRequest request:

@@ -129,6 +129,7 @@ internal sealed class NodeTransport(
         AttemptCancellation attempt
     )
     {
+        delivery.IsInProcess = true;
         if (!_pending.TryEnter())
         {
             var reason = $"{options.MaxPendingRequests} requests are already waiting for this store";

@@ -54,6 +54,9 @@ internal sealed class RequestSendState
     /// <summary>Set by the transport if the attempt ends while it is still connecting to the node.</summary>
     public bool LacksConnection { get; set; }
 
+    /// <summary>Set by the transport if the store runs in the caller's process.</summary>
+    public bool IsInProcess { get; set; }
+
     /// <summary>
     /// Called before the request is handed to the network, possibly more than once. Returns false if the caller has
     /// given up.

@@ -275,6 +275,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdClient pd, IStoreTransport 
 
             default:
                 call.RecordTimeout(peer.StoreId, timeout);
+                if (delivery.IsInProcess)
+                    call.ReplicaResponses.RecordSlowOwnStore(peer.StoreId);
                 text = $"store {peer.StoreId} at {address} did not respond within {timeout.TotalSeconds:0.###} s";
                 break;
         }

@@ -16,6 +16,9 @@ internal sealed class ReplicaResponses
     /// <summary>The store that the last response has named as the leader's; 0 if none.</summary>
     private ulong _leaderStoreId;
 
+    /// <summary>The store in the caller's process, once an attempt there has timed out; otherwise 0.</summary>
+    private ulong _slowOwnStoreId;
+
     /// <param name="answered">False if the store could not be reached or did not respond.</param>
     /// <param name="what">The error that the store returned, or the reason why there is no response.</param>
     public void Record(Region region, ulong storeId, bool answered, string what, NotLeader? redirect = null)
@@ -45,6 +48,25 @@ internal sealed class ReplicaResponses
         }
 
         Record(region, storeId, answered: false, what);
+    }
+
+    public void RecordSlowOwnStore(ulong storeId)
+    {
+        lock (_gate)
+            _slowOwnStoreId = storeId;
+    }
+
+    /// <summary>Whether the call has waited for a leader in its own process, which no network separates from it.</summary>
+    public bool HasSlowOwnLeader
+    {
+        get
+        {
+            lock (_gate)
+            {
+                var leader = Voters() is [var only] ? only : _leaderStoreId;
+                return leader == _slowOwnStoreId && _responses.TryGetValue(leader, out var heard) && !heard.Answered;
+            }
+        }
     }
 
     /// <summary>What became of the attempt at a leader that only its followers reach; null if none.</summary>

@@ -1,10 +1,10 @@
-using System.Runtime.InteropServices;
 using RocksDbSharp;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Storage.Engines;
 
 /// <summary>The cache for blocks read from SST files, shared by both engines of a store.</summary>
-internal sealed partial class SharedBlockCache(long capacityBytes)
+internal sealed class SharedBlockCache(long capacityBytes)
 {
     private readonly Lock _gate = new();
     private long _lentBytes;
@@ -36,13 +36,8 @@ internal sealed partial class SharedBlockCache(long capacityBytes)
     {
         lock (_gate)
             Cache.SetCapacity(_isReleased ? 0 : (ulong)Math.Max(CapacityBytes - Volatile.Read(ref _lentBytes), 0));
-        // glibc keeps freed memory for the threads that have allocated it. Other threads would fill the record cache,
-        // or the next block cache, with new memory.
-        if (
-            OperatingSystem.IsLinux()
-            && NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "malloc_trim", out _)
-        )
-            _ = ReturnFreeMemory(0);
+        // Otherwise other threads would fill the record cache, or the next block cache, with new memory.
+        NativeHeap.Trim();
     }
 
     private static Cache Create(long capacityBytes)
@@ -51,7 +46,4 @@ internal sealed partial class SharedBlockCache(long capacityBytes)
         RocksDbLibrary.Load();
         return Cache.CreateLru((ulong)capacityBytes);
     }
-
-    [LibraryImport("libc", EntryPoint = "malloc_trim")]
-    private static partial int ReturnFreeMemory(nuint keptBytes);
 }

@@ -1,3 +1,4 @@
+using Akka.Actor;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Client;
@@ -44,6 +45,25 @@ public class LocalCallTests
         system.Stop(node.Gateway!);
         await Assert.ThrowsAsync<UndeterminedException>(() => unanswered.WaitAsync(TestApplication.Timeout / 2));
         disk.Set();
+    }
+
+    [Fact]
+    public async Task Timeout_at_the_own_store_does_not_blame_the_network()
+    {
+        await using var cluster = await StartAsync(node =>
+        {
+            node.Client.CallTimeout = TimeSpan.FromSeconds(5);
+            node.Settings = "tikv.pd.split-keyspaces = off";
+        });
+        await cluster.Client.Raw.PutAsync("key", "0");
+        var node = Tikv.Get(cluster.Nodes[0].System);
+        var gateways = Enumerable.Range(0, 1000).Select(key => node.GatewayFor((ulong)key)).Distinct().Cast<IInternalActorRef>().ToList();
+
+        gateways.ForEach(gateway => gateway.Suspend());
+        var error = await Assert.ThrowsAsync<DeadlineExceededException>(() => cluster.Client.Raw.GetAsync("key"));
+        gateways.ForEach(gateway => gateway.Resume());
+
+        Assert.Contains("the store in this process is too slow", error.Message);
     }
 
     [Fact]

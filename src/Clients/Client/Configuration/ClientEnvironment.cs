@@ -113,6 +113,11 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
         return problem switch
         {
             FailureKind.Tls => new ConnectionFailedException(message),
+            FailureKind.NoLeader when replicas.HasSlowOwnLeader => new DeadlineExceededException(
+                $"{operation} did not finish within {limit} ({tries}): the store in this process is too slow. "
+                    + "The process is short of CPU time or memory, or its disk is slow: "
+                    + "make fewer calls at a time, or increase the timeout"
+            ),
             FailureKind.NoLeader when replicas.UnreachableLeader is { } failure => new DeadlineExceededException(
                 $"{operation} did not finish within {limit} ({tries}): the region's leader does not respond ({failure}). "
                     + "Is that store running, and can this machine reach its address?"
