@@ -58,6 +58,9 @@ public sealed class UnixTimeTests
     ) =>
         Assert.Equal(
             expected,
-            new SqlCall(function, "bigint", $"varchar:{unit}", $"datetime(6):{from}", $"datetime(6):{to}") { HasConstants = true }.Outcome()
+            new SqlCall(function, "bigint", $"varchar:{unit}", $"datetime(6):{from}", $"datetime(6):{to}")
+            {
+                HasConstants = true,
+            }.Outcome()
         );
 }

@@ -88,7 +88,10 @@ public sealed class MemberChangeTests : IAsyncLifetime
         await WriteAsync(_group.Nodes[0], 1);
         var four = _group.Add(4);
         four.Start();
-        await Eventually.TrueAsync(() => four.Tikv is { Parts: not null, IsAccepted: true }, "the new node is accepted");
+        await Eventually.TrueAsync(
+            () => four.Tikv is { Parts: not null, IsAccepted: true },
+            "the new node is accepted"
+        );
         var address = four.Tikv.Address;
         await four.StopAsync();
         Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[0], MemberActions.Add(4, address))).Verdict);

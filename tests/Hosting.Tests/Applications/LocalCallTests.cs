@@ -57,7 +57,12 @@ public class LocalCallTests
         });
         await cluster.Client.Raw.PutAsync("key", "0");
         var node = Tikv.Get(cluster.Nodes[0].System);
-        var gateways = Enumerable.Range(0, 1000).Select(key => node.GatewayFor((ulong)key)).Distinct().Cast<IInternalActorRef>().ToList();
+        var gateways = Enumerable
+            .Range(0, 1000)
+            .Select(key => node.GatewayFor((ulong)key))
+            .Distinct()
+            .Cast<IInternalActorRef>()
+            .ToList();
 
         gateways.ForEach(gateway => gateway.Suspend());
         var error = await Assert.ThrowsAsync<DeadlineExceededException>(() => cluster.Client.Raw.GetAsync("key"));
