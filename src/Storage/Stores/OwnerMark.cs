@@ -85,17 +85,13 @@ internal sealed class OwnerMark : IDisposable
     }
 
     /// <summary>Renews the mark, and returns whether it is lost. One that can't be read counts as held.</summary>
-    public bool IsLost()
+    /// <exception cref="StorageException">An earlier renewal has not ended in time.</exception>
+    public bool IsLost(TimeSpan timeout)
     {
-        try
-        {
-            Renew();
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            // If the error lasts, Confirm throws it, and so fails the store's next write.
-        }
-
+        if (!_gate.TryEnter(timeout))
+            throw new StorageException($"a write to {FileOf(_root)} has not ended within {timeout.TotalSeconds:0.#} s");
+        _gate.Exit();
+        TryRenew();
         return _lossReason is not null;
     }
 
@@ -150,10 +146,19 @@ internal sealed class OwnerMark : IDisposable
 
     private void RenewUntilClosed()
     {
-        while (!_closed.Wait(_renewalInterval))
+        while (!_closed.Wait(_renewalInterval) && _lossReason is null)
+            TryRenew();
+    }
+
+    private void TryRenew()
+    {
+        try
         {
-            if (IsLost())
-                return;
+            Renew();
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // If the error lasts, Confirm throws it, and so fails the store's next write.
         }
     }
 

@@ -428,7 +428,7 @@ internal sealed class StoreEngines : IDisposable
     private void CloseEngines(TimeSpan timeout)
     {
         // A closing RocksDB that finds its MANIFEST replaced writes its own again, which destroys the new owner's.
-        if (_directory.Owner.IsLost())
+        if (_directory.Owner.IsLost(timeout))
             return;
         Journal.Close(timeout);
         Data.Close(timeout);
