@@ -40,7 +40,7 @@ internal sealed partial class ExpirySweeper(ITransactionClient transactions, Tab
         var log = context.Options.LoggerFactory?.CreateLogger(LogCategory) ?? NullLogger.Instance;
         // The loop must not inherit the writer's span, logging scopes or TransactionScope.
         using (ExecutionContext.SuppressFlow())
-            context.Background.Run(() => new ExpirySweeper(catalog.Client, table, log).RepeatAsync(context.Closing));
+            _ = new ExpirySweeper(catalog.Client, table, log).RepeatAsync(context.Closing);
     }
 
     public async Task RunAsync(CancellationToken stopping)
@@ -109,13 +109,16 @@ internal sealed partial class ExpirySweeper(ITransactionClient transactions, Tab
 
     private async Task RepeatAsync(CancellationToken stopping)
     {
-        var time = ReaderHandle.Open(transactions).Context.Time;
+        var context = ReaderHandle.Open(transactions).Context;
         while (true)
         {
-            await Task.Delay(_interval, time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(_interval, context.Time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (stopping.IsCancellationRequested)
                 return;
-            await TrySweepAsync(stopping).ConfigureAwait(false);
+            // A client that is closed waits for a running sweep, which would otherwise leave its locks behind.
+            var sweep = TrySweepAsync(stopping);
+            context.Background.Run(() => sweep);
+            await sweep.ConfigureAwait(false);
         }
     }
 
