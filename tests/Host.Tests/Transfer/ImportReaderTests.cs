@@ -81,10 +81,10 @@ public sealed class ImportReaderTests : IDisposable
     [InlineData("id,a\n1\",\"y\n3,z", "lines 2 to 3: a quoted field")]
     [InlineData("id,a\n1,\"x\"y\n", "line 2: a quoted field")]
     [InlineData("id,a\n,x\n", "line 2: the key is empty")]
-    [InlineData("ID,a\n", "there is no field \"id\"; the fields are \"ID\", \"a\"")]
+    [InlineData("ID,Id\n", "there is no field \"id\"; the fields are \"ID\", \"Id\"")]
     [InlineData("name,type\nid,int\nage,int\n", "there is no field \"id\"")]
     [InlineData(
-        "Customers\nID,a\n",
+        "Customers\nNo,a\n",
         "there is no field \"id\"; the fields are \"Customers\". If that is not the header"
     )]
     [InlineData("Customers\nid,a\n1\n", "line 3: expected 2 fields")]
