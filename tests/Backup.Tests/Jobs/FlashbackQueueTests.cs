@@ -18,6 +18,8 @@ public sealed class FlashbackQueueTests(SharedPlayground cluster) : BackupTestBa
         await EnqueueAsync(client, "idle", tomorrow);
         await EnqueueAsync(client, "paused", tomorrow);
         await Queue("empty").ResumeAsync(transactions);
+        var hourly = new RecurringJob<string>(Queue("recurring"), "job", "@hourly", TimeZoneInfo.Utc, "job");
+        await hourly.ServeAsync(transactions, DateTimeOffset.UtcNow, default);
         var before = await client.Admin.GetTimestampAsync();
         await transactions.RunAsync(transaction => Queue("cancelled").CancelAsync(transaction, "job"));
         await FinishAsync(client, "finished");
@@ -36,10 +38,18 @@ public sealed class FlashbackQueueTests(SharedPlayground cluster) : BackupTestBa
         );
 
         Assert.Equal(
-            ["cancelled 1 paused", "due 1 paused", "empty 0", "finished 1 paused", "idle 1", "paused 1 paused"],
+            [
+                "cancelled 1 paused",
+                "due 1 paused",
+                "empty 0",
+                "finished 1 paused",
+                "idle 1",
+                "paused 1 paused",
+                "recurring 0 paused",
+            ],
             await DescribeAsync(client)
         );
-        Assert.Matches($": cancelled, due, finished\\. .*tkv queue resume NAME --keyspace {name}", messages);
+        Assert.Matches($": cancelled, due, finished, recurring\\. .*tkv queue resume NAME --keyspace {name}", messages);
         await Queue("finished").ResumeAsync(transactions);
         await FinishAsync(client, "finished");
     }

@@ -67,6 +67,9 @@ internal sealed class FlashbackQueues(BulkClient cluster, List<RowRange> ranges,
 
     private async Task<bool> MayReturnJobsAsync(QueueTable queue, CancellationToken cancellation)
     {
+        // A reverted schedule enqueues its later occurrences again.
+        if (await HadAsync(KeyRange.Prefix(queue.Schedules)))
+            return true;
         var waiting = KeysOf(QueueTable.All(JobState.Waiting));
         var due = KeysOf(QueueTable.Until(JobState.Waiting, TimestampLayout.TimeOf(startTs) + _dueMargin));
         if (await HadAsync(KeysOf(QueueTable.All(JobState.Running))) || await HadAsync(due))

@@ -35,6 +35,9 @@ internal sealed class QueueTable
     /// <summary>Exists while the queue is paused.</summary>
     public TupleKey Paused => KeyOf("paused");
 
+    /// <summary>The prefix of the keys that say until when each recurring job is enqueued.</summary>
+    public TupleKey Schedules => KeyOf("schedule");
+
     public static TupleRange All(JobState state) => new((int)state);
 
     public static TupleRange Until(JobState state, DateTimeOffset now) => new((int)state) { Before = now.AddTicks(1) };

@@ -36,7 +36,7 @@ internal sealed class RecurringJob<T>(TikvQueue<T> queue, string name, string cr
     )
     {
         var table = queue.Store.Table;
-        var progressKey = table.KeyOf("schedule", name);
+        var progressKey = table.Schedules.Append(name);
         var stateKey = table.KeyOf("expressions", name);
         var stored = await transaction.BatchGetAsync([progressKey, stateKey], cancellation).ConfigureAwait(false);
         var progress = stored[0] is { } value ? TupleKey.FromBytes(value) : new TupleKey(now, "");
