@@ -56,6 +56,15 @@ public sealed class RecurringJobTests : TableTestBase
         });
 
     [Fact]
+    public void Expression_that_a_short_deployment_has_replaced_misses_nothing() =>
+        Time.Run(async () =>
+        {
+            await ServeAsync(Schedule("0 1 * * *"), hours: 0);
+            await ServeAsync(Schedule("0 0 1 6 *"), hours: 0);
+            Assert.Empty(await ServeAsync(Schedule("0 0 1 7 *"), hours: 2));
+        });
+
+    [Fact]
     public void Snoozed_occurrence_does_not_stand_for_later_ones() =>
         Time.Run(async () =>
         {

@@ -26,13 +26,16 @@ internal sealed record ScheduleState(ScheduleExpression[] Expressions, DateTimeO
 
     /// <summary>
     /// Returns the first occurrence without a job. An expression that was not in force has missed none, but takes over
-    /// what the others have missed.
+    /// what those have missed that the last instances had.
     /// </summary>
     /// <returns>Null if none is known.</returns>
     public DateTimeOffset? FindUnserved(CronTimes times, DateTimeOffset servedUntil) =>
         Has(times)
             ? times.NextAfter(servedUntil)
-            : Expressions.Where(other => other.Next > servedUntil).MinBy(other => other.Next)?.Next;
+            : Expressions
+                .Where(other => other.Absence < VisitInterval && other.Next > servedUntil)
+                .MinBy(other => other.Next)
+                ?.Next;
 
     /// <summary>Returns the state after a visit of an instance, which has served all that was due.</summary>
     public ScheduleState Visit(CronTimes times, DateTimeOffset now)
