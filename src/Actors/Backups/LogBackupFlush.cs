@@ -2,6 +2,7 @@ using Akka;
 using Akka.Actor;
 using Akka.Cluster;
 using Akka.Event;
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
@@ -29,7 +30,8 @@ internal sealed class LogBackupFlush(ActorSystem system)
 
     public async Task<Done> RunAsync()
     {
-        if (AkkaCluster.Get(system).SelfMember.Status != MemberStatus.Up)
+        var runsBackups = TikvSettings.Section(system.Settings.Config).Switch("internal.pd.runs-backups");
+        if (!runsBackups || AkkaCluster.Get(system).SelfMember.Status != MemberStatus.Up)
             return Done.Instance;
         using var limit = new CancellationTokenSource(_pdTimeout);
         try
