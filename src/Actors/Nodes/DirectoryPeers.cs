@@ -56,11 +56,11 @@ internal static class DirectoryPeers
     public static StorageException WithRemedy(Exception damage, string remedy) =>
         new($"{damage.Message.TrimEnd('.')}. {remedy}", damage);
 
-    /// <returns>Null unless the directory belongs to a PD member.</returns>
+    /// <returns>Null unless the directory has its identity, and belongs to a PD member.</returns>
     private static bool? Read(string directory)
     {
         var storeId = StoreEngines.PeekIdent(directory)?.StoreId;
-        if (StoreEngines.PeekMetaMembership(directory) is not { } own)
+        if (!StoreEngines.Exist(directory) || StoreEngines.PeekMetaMembership(directory) is not { } own)
             return null;
         var hasOtherPd = MemberCache.Peek(directory) is { } latest
             ? MemberTableRules.Present(latest.Table).Any(member => member.Id != own.MemberId)

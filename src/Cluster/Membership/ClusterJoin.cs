@@ -167,11 +167,12 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
 
     private void CheckIdentity(LocalNodeInfo node, ProbeResults contacts)
     {
-        if (settings.IsStandalone && node is { MemberId: 0, Members.Count: 0 })
+        if (settings.IsStandalone && node.MemberId == 0 && node.Members.All(member => member.Address == settings.Self))
         {
             Refuse(
                 $"the data directory belongs to cluster {node.Identity.ClusterId}, but has no copy of PD's state. "
-                    + $"List the nodes of that cluster in {JoinSettings.Option}"
+                    + $"List the nodes of that cluster in {JoinSettings.Option}. "
+                    + "If it has no others, put the file 'meta' back, or restore a backup into a new directory"
             );
             return;
         }

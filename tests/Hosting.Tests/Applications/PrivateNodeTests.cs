@@ -216,6 +216,14 @@ public sealed class PrivateNodeTests : IDisposable
             Assert.DoesNotContain("copies the data", error);
             await File.WriteAllBytesAsync(path, whole);
         }
+
+        File.Delete(Path.Combine(data, "meta"));
+        var refusal = await Assert.ThrowsAnyAsync<Exception>(async () =>
+        {
+            using var host = await StartAsync(data);
+            await ClientOfAsync(host);
+        });
+        Assert.Contains("restore a backup", refusal.Message);
     }
 
     [Theory]
