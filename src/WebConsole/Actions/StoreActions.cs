@@ -84,6 +84,7 @@ internal static class StoreActions
                 $"Remove store {id}",
                 [
                     $"PD moves the {Format.Count(store.Regions, "replica")} on {store.Store.Address} to other stores.",
+                    "If its node is a PD node that PD needs, another node takes that part, and restarts briefly.",
                     "You can cancel until the last one has left, which may take only seconds. "
                         + "After that, its node stops, and the store can never return.",
                 ],

@@ -68,7 +68,7 @@ internal sealed class QueueCheck
             return;
         var subject = FindingText.Count((ulong)found.Count, "queue");
         var problem = $"{subject} {(found.Count == 1 ? "needs" : "need")} attention";
-        var finding = FindingText.Warning(Name, problem, "tkv queue list shows all of them");
+        var finding = FindingText.Warning(Name, problem, "run tkv queue list to see all of them");
         report.Insert(finding.Quoting(namesQueues ? found.Take(MaxQuoted) : []));
     }
 

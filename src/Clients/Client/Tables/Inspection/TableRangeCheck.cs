@@ -44,7 +44,7 @@ internal static class TableRangeCheck
             new(
                 $"{subject} has {StoredTable.Escape(problem)}. {widen}, "
                     + "or force it (tkv: --force) and then verify the indexes. "
-                    + "To delete records, call a table's ClearAsync or DeletePartitionAsync, or TikvTables.DropAsync"
+                    + "If you want to delete records, call a table's ClearAsync or DeletePartitionAsync, or TikvTables.DropAsync"
             );
     }
 
