@@ -101,12 +101,13 @@ public sealed class RecurringJobTests : TableTestBase
                     missed.UnionWith(inForce.Where(period => now.Second == 0 && now.Minute % period == 0));
                     if (running.Length == 0)
                         continue;
-                    var isDue = running.Except(inForce).Any() ? missed.Count > 0 : missed.Overlaps(running);
+                    random.Shuffle(running);
+                    // A new expression makes up for the others, unless one of those has visited first.
+                    var isDue = inForce.Contains(running[0]) ? missed.Overlaps(running) : missed.Count > 0;
                     isWaiting |= isDue;
                     missed.Clear();
                     inForce = running;
 
-                    random.Shuffle(running);
                     foreach (var period in running)
                         await schedules[period].ServeAsync(Client, now, default);
                     if (!hasWorker)
