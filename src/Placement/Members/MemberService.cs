@@ -27,6 +27,10 @@ internal sealed class MemberService(ClusterViewFactory views, PlacementRuleServi
         return step;
     }
 
+    /// <summary>Returns whether a node had a member at the last observation, even one that is not admitted yet.</summary>
+    public bool HasMemberAt(string address) =>
+        _observed?.Members.Any(member => !member.Removed && member.Address == address) ?? false;
+
     /// <inheritdoc cref="MemberChecker.CheckCanLeave"/>
     public string? CheckCanLeave(ulong memberId, TimeSpan now) =>
         _observed is null

@@ -101,6 +101,7 @@ internal sealed class StoreRemoval(
     {
         var empty = stores
             .All.Where(s => s.State == StoreState.Offline && regions.PeersOn(s.Id) == 0 && MetaMemberOn(s) is null)
+            .Where(s => !AwaitsAdmission(s))
             .ToList();
         if (empty.Count == 0 || AreRegionsMissing)
             yield break;
@@ -240,4 +241,8 @@ internal sealed class StoreRemoval(
     /// </summary>
     private ulong? MetaMemberOn(Store store) =>
         stores.At(store.Address)?.Id == store.Id ? members.IdAt(store.Address) : null;
+
+    /// <summary>PD withdraws such a member first. If the node stopped now, it would wait for the member for ever.</summary>
+    private bool AwaitsAdmission(Store store) =>
+        stores.At(store.Address)?.Id == store.Id && memberChanges.HasMemberAt(store.Address);
 }
