@@ -17,7 +17,7 @@ internal static class Promises
 
     private static void Check(Fleet fleet)
     {
-        if (fleet.Production is not { Data: not null } cluster)
+        if (fleet.Production is not { HasReported: true } cluster)
             return;
         var nodes = cluster.Nodes.ToList();
         if (nodes.Count == 0)

@@ -42,6 +42,9 @@ internal sealed class SimCluster
     /// <summary>The region; null until the initial stores have registered.</summary>
     public RaftGroup? Data { get; private set; }
 
+    /// <summary>Whether PD has had a heartbeat of the region. Until then it takes all replicas for created.</summary>
+    public bool HasReported { get; private set; }
+
     public IReadOnlyList<RaftGroup> Groups => Data is null ? [Meta] : [Meta, Data];
 
     /// <summary>The highest <see cref="Volume.Writes"/> of each store.</summary>
@@ -182,6 +185,7 @@ internal sealed class SimCluster
             }
         );
         _pd!.ApplyPendingHeartbeats();
+        HasReported = true;
         return step;
     }
 
