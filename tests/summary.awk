@@ -1,12 +1,14 @@
 # Prints the end of a test run: what was skipped and why, the slowest classes, and the line 'N passed, N failed, N skipped'.
 # Reads the .trx files. Exits with 1 unless tests ran and none failed.
-# Variables: seconds (the duration of the run), failed_areas (those for which `dotnet test` failed), fail_on_skip.
+# Variables: seconds (the duration of the run), failed_areas (those whose runner failed), fail_on_skip.
 
 function attribute(name) {
   return match($0, " " name "=\"[^\"]*\"") ? substr($0, RSTART + length(name) + 3, RLENGTH - length(name) - 4) : ""
 }
 
-/<UnitTestResult / {
+BEGIN { RS = "<" }
+
+/^UnitTestResult / {
   test = attribute("testName")
   sub(/\(.*/, "", test)
   outcome = attribute("outcome")
@@ -21,8 +23,7 @@ function attribute(name) {
   durations[class] += time[1] * 3600 + time[2] * 60 + time[3]
 }
 
-outcome == "NotExecuted" && /<Message>/ {
-  gsub(/^ *<Message>|<\/Message>.*/, "")
+outcome == "NotExecuted" && sub(/^StdOut>/, "") {
   if (!listed[test]++) reasons[$0] = reasons[$0] "\n  " test
   outcome = ""
 }

@@ -11,9 +11,9 @@ public sealed class ClusterFixture : IAsyncLifetime
 {
     public TikvTestCluster Cluster { get; private set; } = null!;
 
-    public async Task InitializeAsync() => Cluster = await TikvTestCluster.StartAsync();
+    public async ValueTask InitializeAsync() => Cluster = await TikvTestCluster.StartAsync();
 
-    public async Task DisposeAsync() => await Cluster.DisposeAsync();
+    public async ValueTask DisposeAsync() => await Cluster.DisposeAsync();
 }
 
 /// <summary>Each test runs its instances of the application in a new keyspace.</summary>

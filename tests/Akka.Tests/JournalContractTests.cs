@@ -14,9 +14,7 @@ public sealed class JournalContractTests(SharedCluster shared) : JournalPluginTe
 
     protected override string PluginId => "akka.persistence.journal.tikv";
 
-    public override Task InitializeAsync() => Task.CompletedTask;
-
-    public override Task DisposeAsync() => ReopenAsync();
+    public override async ValueTask DisposeAsync() => await ReopenAsync();
 
     protected override Task ReopenAsync() => Interlocked.Exchange(ref _system, null)?.Terminate() ?? Task.CompletedTask;
 

@@ -26,13 +26,13 @@ public sealed class ProjectionTests(SharedCluster shared) : IAsyncLifetime
 
     private string ConnectionString => $"{shared.Cluster.ConnectionString},keyspace={_keyspace}";
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await shared.Cluster.Client.Admin.Keyspaces.CreateAsync(_keyspace);
         _client = new TikvClient(ConnectionString);
     }
 
-    public Task DisposeAsync() => _client.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _client.DisposeAsync();
 
     [Fact]
     public async Task Another_instance_continues_and_any_can_rebuild()

@@ -1,12 +1,11 @@
 using System.Collections.Concurrent;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Akka.Tests;
 
 /// <summary>Runs samples/PersistentEntities as three processes.</summary>
 [Trait("Tier", "Full")]
 [Collection(nameof(SharedCluster))]
-public sealed class SampleTests(ITestOutputHelper output) : IAsyncLifetime
+public sealed class SampleTests(ITestOutputHelper output) : IAsyncDisposable
 {
     private const int Accounts = 10_000;
 
@@ -57,9 +56,7 @@ public sealed class SampleTests(ITestOutputHelper output) : IAsyncLifetime
         }
     }
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         foreach (var node in _nodes)
             await StopAsync(node);

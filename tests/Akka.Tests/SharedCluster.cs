@@ -13,9 +13,9 @@ public sealed class SharedCluster : IAsyncLifetime, ICollectionFixture<SharedClu
 {
     public TikvTestCluster Cluster { get; private set; } = null!;
 
-    public async Task InitializeAsync() => Cluster = await TikvTestCluster.StartAsync();
+    public async ValueTask InitializeAsync() => Cluster = await TikvTestCluster.StartAsync();
 
-    public Task DisposeAsync() => Cluster.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => Cluster.DisposeAsync();
 
     /// <summary>Starts an actor system that has the plugins by HOCON alone.</summary>
     public ActorSystem StartSystem(string keyPrefix) =>

@@ -14,9 +14,7 @@ public sealed class SnapshotStoreContractTests(SharedCluster shared) : SnapshotS
 
     protected override string PluginId => "akka.persistence.snapshot-store.tikv";
 
-    public override Task InitializeAsync() => Task.CompletedTask;
-
-    public override Task DisposeAsync() => ReopenAsync();
+    public override async ValueTask DisposeAsync() => await ReopenAsync();
 
     protected override Task ReopenAsync() => Interlocked.Exchange(ref _system, null)?.Terminate() ?? Task.CompletedTask;
 

@@ -3,14 +3,13 @@ using System.Diagnostics;
 using System.Text;
 using TiKvActors.Host.Commands;
 using TiKvActors.Host.Playground;
-using TiKvActors.Stress.Networks;
 
 namespace TiKvActors.ClusterSupport;
 
 /// <summary>Runs programs to their end. <see cref="TestProcess"/> is for those that keep running.</summary>
 internal static class Programs
 {
-    /// <summary>Just below the time after which <c>./tkv test</c> declares that a test hangs.</summary>
+    /// <summary>Just below the time after which <see cref="WatchdogAttribute"/> declares that a test hangs.</summary>
     private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(9);
 
     /// <summary>Runs a command that must succeed, and returns its output.</summary>
@@ -26,7 +25,7 @@ internal static class Programs
         return output;
     }
 
-    /// <summary>Blocks until a command has succeeded, for constructors and test discovery.</summary>
+    /// <summary>Blocks until a command has succeeded, for constructors.</summary>
     public static string Run(string[] command, string? directory = null) =>
         Task.Run(() => RunAsync(command, directory ?? Checkout.Root)).GetAwaiter().GetResult();
 
@@ -82,28 +81,4 @@ internal static class Programs
             .Split(Path.PathSeparator)
             .Select(folder => Path.Combine(folder, OperatingSystem.IsWindows() ? $"{program}.exe" : program))
             .FirstOrDefault(File.Exists);
-
-    public static string? MissingReason(string program) =>
-        Find(program) is null ? $"{program} is not on the PATH" : null;
-}
-
-/// <summary>A test that is skipped without a program.</summary>
-[AttributeUsage(AttributeTargets.Method)]
-internal sealed class ProgramFactAttribute : FactAttribute
-{
-    public ProgramFactAttribute(string program) => Skip = Programs.MissingReason(program);
-}
-
-/// <summary>A test that is skipped without a program, and on machines without network namespaces.</summary>
-[AttributeUsage(AttributeTargets.Method)]
-internal sealed class ContainerFactAttribute : FactAttribute
-{
-    public ContainerFactAttribute(string program) => Skip = Programs.MissingReason(program) ?? TapNetwork.Unavailable;
-}
-
-/// <summary>A test that is skipped on machines without network namespaces.</summary>
-[AttributeUsage(AttributeTargets.Method)]
-internal sealed class NetworkFactAttribute : FactAttribute
-{
-    public NetworkFactAttribute() => Skip = TapNetwork.Unavailable;
 }

@@ -4,7 +4,6 @@ using System.Text.Json;
 using Grpc.Net.Client;
 using TiKvActors.Client;
 using TiKvActors.Stress.Networks;
-using Xunit.Abstractions;
 
 namespace TiKvActors.ClusterSupport;
 

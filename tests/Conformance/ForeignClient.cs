@@ -10,6 +10,7 @@ internal static class ForeignClient
     public static async Task AssertPassesAsync(string program, object settings)
     {
         var isPython = Path.GetExtension(program) == ".py";
+        Needs.Available(isPython ? PythonPackages.Unavailable : NodePackages.Unavailable);
         var output = await Programs.RunAsync(
             [isPython ? PythonPackages.Interpreter : "node", program, JsonSerializer.Serialize(settings)],
             isPython ? PythonPackages.Directory : NodePackages.Directory

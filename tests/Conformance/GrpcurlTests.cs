@@ -8,7 +8,7 @@ namespace TiKvActors.Conformance;
 /// </summary>
 public sealed class GrpcurlTests
 {
-    [ProgramFact("grpcurl")]
+    [Fact, NeedsProgram("grpcurl")]
     public async Task Grpcurl_lists_and_calls_the_services_on_the_client_ports()
     {
         var offset = Ports.FreeOffset();

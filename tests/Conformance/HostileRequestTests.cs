@@ -19,13 +19,13 @@ public sealed class HostileRequestTests : IAsyncLifetime
     private TestServer _server = null!;
     private Http2Client _client = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await TestServer.StartAsync(s => s with { MaxReceiveBytes = MaxReceiveBytes });
         _client = new Http2Client(_server.Port);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _client.Dispose();
         await _server.DisposeAsync();

@@ -6,7 +6,7 @@ namespace TiKvActors.Conformance;
 /// </summary>
 public sealed class KvTests
 {
-    [NodeFact]
+    [Fact]
     [Trait("Tier", "Full")]
     public async Task Node_js_client_can_use_raw_keys_while_regions_split_and_stores_die()
     {

@@ -40,10 +40,3 @@ internal static class NodePackages
     private static bool IsRecent(string version) =>
         int.TryParse(version.TrimStart('v').Split('.')[0], out var major) && major >= 26;
 }
-
-/// <summary>A test that needs Node.js and its packages.</summary>
-[AttributeUsage(AttributeTargets.Method)]
-internal sealed class NodeFactAttribute : FactAttribute
-{
-    public NodeFactAttribute() => Skip = NodePackages.Unavailable;
-}

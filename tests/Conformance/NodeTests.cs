@@ -8,7 +8,7 @@ public sealed class NodeTests
     private const int MaxReceiveBytes = 1000;
 
     /// <summary>Runs the program against servers with the echo service, each with other settings.</summary>
-    [NodeFact]
+    [Fact]
     public async Task Node_js_client_sees_correct_gRPC()
     {
         using var directory = new TemporaryDirectory();

@@ -29,10 +29,3 @@ internal static class PythonPackages
         }
     }
 }
-
-/// <summary>A test that needs Python and its packages.</summary>
-[AttributeUsage(AttributeTargets.Method)]
-internal sealed class PythonFactAttribute : FactAttribute
-{
-    public PythonFactAttribute() => Skip = PythonPackages.Unavailable;
-}

@@ -6,7 +6,7 @@ namespace TiKvActors.Conformance;
 /// </summary>
 public sealed class PythonTests
 {
-    [PythonFact]
+    [Fact]
     public async Task Python_client_sees_correct_gRPC_and_leaves_no_calls_or_connections_behind()
     {
         await using var server = await TestServer.StartAsync();

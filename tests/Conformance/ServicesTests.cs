@@ -6,7 +6,7 @@ namespace TiKvActors.Conformance;
 /// </summary>
 public sealed class ServicesTests
 {
-    [NodeFact]
+    [Fact]
     public async Task Node_js_client_can_use_a_store_and_PD()
     {
         var offset = Ports.FreeOffset();

@@ -58,7 +58,7 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
 
         public int Port => _server!.Port;
 
-        public async Task InitializeAsync()
+        public async ValueTask InitializeAsync()
         {
             // The node's only contact is an address where no node listens.
             _host = await TikvNode.StartAsync(
@@ -94,7 +94,7 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
             );
         }
 
-        public async Task DisposeAsync()
+        public async ValueTask DisposeAsync()
         {
             if (_server is not null)
                 await _server.DisposeAsync();

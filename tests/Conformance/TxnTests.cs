@@ -10,15 +10,15 @@ namespace TiKvActors.Conformance;
 /// </summary>
 public sealed class TxnTests
 {
-    [NodeFact]
+    [Fact]
     public Task Node_js_client_can_run_transactions_and_set_GC_safe_points() =>
         RunAsync("v2", "txn.js", "calls.js", "gc.js");
 
-    [NodeFact]
+    [Fact]
     [Trait("Tier", "Full")]
     public Task Node_js_client_can_run_transactions_without_keyspaces() => RunAsync("v1", "txnv1.js");
 
-    [PythonFact]
+    [Fact]
     [Trait("Tier", "Full")]
     public Task Python_client_can_run_transactions() => RunAsync("v2", "txn.py");
 

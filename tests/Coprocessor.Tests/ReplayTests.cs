@@ -5,7 +5,6 @@ using TiKvActors.Coprocessor.Jobs;
 using TiKvActors.Coprocessor.Tipb;
 using TiKvActors.Coprocessor.Types;
 using TiKvActors.Protocol.Kvrpcpb;
-using Xunit.Sdk;
 
 namespace TiKvActors.Coprocessor.Tests;
 
@@ -68,7 +67,9 @@ public sealed class ReplayTests
         typeof(ReplayTests)
             .Assembly.DefinedTypes.Where(type => type.Namespace == typeof(ReplayTests).Namespace)
             .SelectMany(type => type.DeclaredMethods)
-            .SelectMany(method => method.GetCustomAttributes<DataAttribute>().SelectMany(data => data.GetData(method)))
+            .SelectMany(method => method.GetCustomAttributes<InlineDataAttribute>())
+            .Select(attribute => attribute.Data)
+            .Concat(DateArithmeticTests.Signatures())
             .SelectMany(row => row.OfType<ScalarFuncSig>());
 
     private static AnalyzeReq AnalysisOf(Executor scan) =>

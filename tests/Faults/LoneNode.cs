@@ -1,7 +1,6 @@
 using TiKvActors.Client;
 using TiKvActors.Client.Admin;
 using TiKvActors.Faults.Clocks;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Faults;
 

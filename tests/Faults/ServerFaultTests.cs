@@ -2,7 +2,6 @@ using System.Diagnostics;
 using TiKvActors.Client;
 using TiKvActors.Faults.Clocks;
 using TiKvActors.Protocol;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Faults;
 
@@ -10,7 +9,7 @@ namespace TiKvActors.Faults;
 [Trait("Tier", "Full")]
 public sealed class ServerFaultTests(ITestOutputHelper print)
 {
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Timestamps_stay_in_order_when_all_clocks_jump()
     {
         using var folder = new TemporaryDirectory();
@@ -62,7 +61,7 @@ public sealed class ServerFaultTests(ITestOutputHelper print)
             Math.Round(((await client.GetClockAsync()).Time - DateTimeOffset.UtcNow).TotalHours) == hours;
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Cluster_survives_a_full_disk_on_the_PD_node_and_recovers()
     {
         using var fs = new FaultFs();

@@ -3,7 +3,7 @@ using TiKvActors.Client;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>Tests that real stores refuse large responses as the client expects.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class BoundedReadTests(SharedPlayground cluster)
 {
     [Fact]

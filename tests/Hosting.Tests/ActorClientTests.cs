@@ -10,8 +10,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Hosting.Tests;
 
 /// <summary>An ordinary Akka.NET application that uses a cluster through TiKvActors.ActorProtocol.</summary>
-[Collection(nameof(SharedPlayground))]
-public sealed class ActorClientTests(SharedPlayground cluster) : IAsyncLifetime
+[Collection<SharedPlayground>]
+public sealed class ActorClientTests(SharedPlayground cluster) : IAsyncDisposable
 {
     private const string WithHyperion = """
         akka.actor {
@@ -24,9 +24,7 @@ public sealed class ActorClientTests(SharedPlayground cluster) : IAsyncLifetime
 
     private readonly List<ActorSystem> _systems = [];
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public Task DisposeAsync() => Task.WhenAll(_systems.Select(system => system.Terminate()));
+    public async ValueTask DisposeAsync() => await Task.WhenAll(_systems.Select(system => system.Terminate()));
 
     [Theory]
     [InlineData("", true)]

@@ -9,7 +9,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Hosting.Tests;
 
 /// <summary>Uses the actor protocol through Akka's <see cref="ClusterClient"/>.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class ClusterClientTests(SharedPlayground cluster)
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);

@@ -15,7 +15,7 @@ public class RegionErrorsTests
         RegionEpoch = new RegionEpoch { ConfVer = 2, Version = 5 },
     };
 
-    public static IEnumerable<object[]> Made =>
+    public static IEnumerable<ITheoryDataRow> Made =>
         new TheoryData<RegionErrorKind, Error>
         {
             { RegionErrorKind.StoreNotMatch, RegionErrors.StoreNotMatch(1, 2) },

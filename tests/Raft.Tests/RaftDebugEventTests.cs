@@ -188,7 +188,7 @@ public class RaftDebugEventTests
         },
     };
 
-    public static IEnumerable<object[]> Reasons
+    public static IEnumerable<ITheoryDataRow> Reasons
     {
         get
         {

@@ -34,7 +34,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         });
     }
 
-    [ProgramFact("ss")]
+    [Fact, NeedsProgram("ss")]
     public async Task README_runs_twice_beside_a_playground_and_its_nodes_open_no_port()
     {
         const string Arguments = "--urls http://127.0.0.1:0";
@@ -448,7 +448,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
 
         public string File(string name) => _directory.File(name);
 
-        public async Task InitializeAsync()
+        public async ValueTask InitializeAsync()
         {
             // The archives for other systems can't be run here, and each takes a minute.
             var command = $"./tkv pack --output {Packages} --version {Version} --runtimes {Runtime}";
@@ -474,7 +474,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             await _playground.PrintsAsync("ready in");
         }
 
-        public async Task DisposeAsync()
+        public async ValueTask DisposeAsync()
         {
             if (_playground is not null)
                 await _playground.DisposeAsync();

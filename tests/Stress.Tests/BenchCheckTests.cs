@@ -68,7 +68,7 @@ public class BenchCheckTests
         Assert.True(exitCode == 0, error + output);
     }
 
-    [ProgramFact("gcc")]
+    [Fact, NeedsProgram("gcc")]
     [Trait("Tier", "Full")]
     public async Task Short_campaign_loses_nothing_and_restores_its_backups()
     {
@@ -205,7 +205,7 @@ public class BenchCheckTests
     }
 
     /// <summary>The command exits with 0 only if clients are served during each fault, and nothing is lost.</summary>
-    [ContainerFact("gcc")]
+    [Fact, NeedsProgram("gcc"), NeedsNetwork]
     [Trait("Tier", "Full")]
     public async Task Cluster_serves_despite_a_failing_disk_or_link_and_names_the_node()
     {

@@ -7,7 +7,6 @@ using Akka.Persistence.Journal;
 using TiKvActors.Client;
 using TiKvActors.Persistence;
 using TiKvActors.Stress.Check;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Stress.Tests;
 
@@ -27,14 +26,14 @@ public sealed class JobFaultTests(ITestOutputHelper output) : IAsyncLifetime
     private ProcessCluster _cluster = null!;
     private TikvClient _client = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         Needs.Unix("signals");
         _cluster = await ProcessCluster.StartAsync(ProcessCluster.Options(_directory.Path, 3), _ => { }, default);
         _client = await _cluster.ConnectAsync(new TikvClientOptions(), default);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         foreach (var worker in _workers.OfType<TestProcess>())
             await worker.DisposeAsync();

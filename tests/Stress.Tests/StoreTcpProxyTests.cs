@@ -8,7 +8,7 @@ namespace TiKvActors.Stress.Tests;
 /// <summary>
 /// Tests the relays in front of the stores of <c>tkv stress check</c>. This process is both the client and the store.
 /// </summary>
-public sealed class StoreTcpProxyTests : IAsyncLifetime
+public sealed class StoreTcpProxyTests : IAsyncDisposable
 {
     private static readonly NetworkEndpoint _client = NetworkEndpoint.Client(1),
         _store = NetworkEndpoint.Store(1);
@@ -95,9 +95,7 @@ public sealed class StoreTcpProxyTests : IAsyncLifetime
         Assert.Equal(-1, await DialAndReadAsync());
     }
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _relay.DisposeAsync();
         _target.Dispose();

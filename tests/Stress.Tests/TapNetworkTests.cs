@@ -7,7 +7,7 @@ namespace TiKvActors.Stress.Tests;
 
 public class TapNetworkTests
 {
-    [NetworkFact]
+    [Fact, NeedsNetwork]
     public async Task Narrow_link_delivers_everything_but_no_faster_than_its_rate()
     {
         const int Bytes = 2_500_000;

@@ -9,24 +9,24 @@ namespace TiKvActors.Support;
 internal static class Needs
 {
     /// <param name="feature">What the other systems lack, such as "/proc".</param>
-    public static void Linux(string feature) => SkipUnless(OperatingSystem.IsLinux(), $"needs Linux, for {feature}");
+    public static void Linux(string feature) =>
+        Assert.SkipUnless(OperatingSystem.IsLinux(), $"needs Linux, for {feature}");
 
     /// <param name="feature">What Windows lacks, such as "signals".</param>
     public static void Unix(string feature) =>
-        SkipUnless(!OperatingSystem.IsWindows(), $"needs Linux or macOS, for {feature}");
+        Assert.SkipUnless(!OperatingSystem.IsWindows(), $"needs Linux or macOS, for {feature}");
 
     /// <summary>Skips a test in a Debug build, which allocates more and keeps objects alive for longer.</summary>
     public static void OptimizedCode() =>
-        SkipUnless(
+        Assert.SkipUnless(
             typeof(Needs).Assembly.GetCustomAttribute<DebuggableAttribute>() is not { IsJITOptimizerDisabled: true },
             "needs a Release build"
         );
 
-    private static void SkipUnless(bool isMet, string reason)
+    /// <param name="unavailable">Why something that the test needs is missing; null if it isn't.</param>
+    public static void Available(string? unavailable)
     {
-        if (!isMet)
-            throw new UnmetException(reason);
+        if (unavailable is not null)
+            Assert.Skip(unavailable);
     }
-
-    internal sealed class UnmetException(string reason) : Exception(reason);
 }

@@ -2,9 +2,14 @@ using System.Net;
 
 namespace TiKvActors.Support;
 
-/// <summary>Keeps a developer's environment variables from the tests, and from the programs that they start.</summary>
-internal static class TestEnvironment
+/// <summary>
+/// The fixture of every test project. It keeps a developer's environment variables from the tests, and from the programs
+/// that they start.
+/// </summary>
+public sealed class TestEnvironment
 {
+    private const int BlockedThreads = 12;
+
     /// <summary>These variables could point a test at the developer's own cluster, bucket or collector.</summary>
     private static readonly string[] _removedPrefixes = ["TKV_", "AWS_", "OTEL_", "ETCD"];
 
@@ -16,15 +21,15 @@ internal static class TestEnvironment
         "TKV_QUERIES",
         "TKV_RELEASE",
         "TKV_REWRITE",
-        "TKV_SCHEDULED",
         "TKV_SEED",
     ];
 
-    /// <summary>Whether <c>./tkv test</c> decides which projects run at the same time.</summary>
-    public static bool IsScheduledByScript => Environment.GetEnvironmentVariable("TKV_SCHEDULED") == "1";
-
-    public static void Isolate()
+    public TestEnvironment()
     {
+        // The runner and synchronous tests block threads of the pool, which would stall clients for seconds.
+        ThreadPool.GetMinThreads(out var workers, out var forIo);
+        ThreadPool.SetMinThreads(workers + BlockedThreads, forIo);
+
         foreach (var name in Environment.GetEnvironmentVariables().Keys.Cast<string>().Except(_testVariables))
         {
             if (_removedPrefixes.Any(prefix => name.StartsWith(prefix, StringComparison.Ordinal)))

@@ -13,7 +13,7 @@ namespace TiKvActors.WebConsole.Tests;
 [Trait("Tier", "Full")]
 public sealed class ConsoleBrowserTests
 {
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Operator_finds_a_hot_key_range()
     {
         await using var playground = await StartAsync("");
@@ -45,7 +45,7 @@ public sealed class ConsoleBrowserTests
         await load;
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Operator_finds_the_transaction_that_blocks_others()
     {
         await using var playground = await StartAsync("");
@@ -87,7 +87,7 @@ public sealed class ConsoleBrowserTests
         await Expect(browser.Page.GetByText("No transaction is waiting")).ToBeVisibleAsync();
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Operator_sees_a_killed_node_and_its_regions_recover()
     {
         await using var playground = await StartAsync("--processes --pds 3");
@@ -139,7 +139,7 @@ public sealed class ConsoleBrowserTests
         await Expect(browser.Page.Locator("#offline")).ToBeHiddenAsync();
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Operator_drains_a_store_and_removes_it()
     {
         await using var playground = await StartAsync("--stores 4");
@@ -186,7 +186,7 @@ public sealed class ConsoleBrowserTests
             .ToContainTextAsync([$"Remove store {id}: requested by 127.0.0.1", $"Drain store {id}"]);
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Operator_removes_a_PD_node_of_the_demo_but_no_second_store()
     {
         await using var playground = await StartAsync("--demo");
@@ -209,7 +209,7 @@ public sealed class ConsoleBrowserTests
         await browser.ExpectRefusalAsync("only 2 would be left");
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Operator_learns_of_a_stopped_node_despite_a_selection_and_is_warned_against_a_restart()
     {
         await using var playground = await StartAsync("");
@@ -229,7 +229,7 @@ public sealed class ConsoleBrowserTests
             .ToContainTextAsync($"{nodes[1].Address} is not safe to stop now");
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Operator_is_asked_again_if_a_node_dies_while_the_dialog_is_open()
     {
         await using var playground = await StartAsync("");
@@ -255,7 +255,7 @@ public sealed class ConsoleBrowserTests
         await browser.ConfirmAsync($"{leaving} is not safe to stop now");
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Operator_splits_a_region_moves_its_leader_and_changes_a_key()
     {
         await using var playground = await StartAsync("--set tikv.management.data=write");
@@ -310,7 +310,7 @@ public sealed class ConsoleBrowserTests
         await Expect(browser.Page.Locator(".value")).ToHaveTextAsync(new string('x', 3000));
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Operator_pauses_a_queue_and_retries_and_discards_its_dead_letters()
     {
         await using var playground = await StartAsync("--stores 1 --set tikv.management.data=write");
@@ -360,7 +360,7 @@ public sealed class ConsoleBrowserTests
         }
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Pages_are_accessible_in_both_themes_and_need_no_other_host()
     {
         await using var playground = await StartAsync("--demo");

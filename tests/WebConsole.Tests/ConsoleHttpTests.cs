@@ -4,7 +4,7 @@ using TiKvActors.Client;
 namespace TiKvActors.WebConsole.Tests;
 
 /// <summary>The console's HTTP calls, as a script or another web site would make them.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
 {
     private readonly HttpClient _http = new() { BaseAddress = new Uri(cluster.Management) };

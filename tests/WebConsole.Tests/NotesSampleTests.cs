@@ -8,14 +8,13 @@ namespace TiKvActors.WebConsole.Tests;
 
 /// <summary>Follows docs/coding/instances.md with samples/Notes.</summary>
 [Trait("Tier", "Full")]
-public sealed class NotesSampleTests : IAsyncLifetime
+public sealed class NotesSampleTests : IAsyncDisposable
 {
     private readonly NotesInstance[] _all = [new(), new(), new()];
     private readonly ConcurrentQueue<int> _acknowledged = [];
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public Task DisposeAsync() => Task.WhenAll(_all.Select(instance => instance.DisposeAsync().AsTask()));
+    public async ValueTask DisposeAsync() =>
+        await Task.WhenAll(_all.Select(instance => instance.DisposeAsync().AsTask()));
 
     [Fact]
     public async Task Application_grows_to_three_instances_restarts_loses_a_disk_and_shrinks_without_losing_a_note()
@@ -78,7 +77,7 @@ public sealed class NotesSampleTests : IAsyncLifetime
             Assert.Equal($"text {note}", await first.Http.GetStringAsync($"/notes/{note}"));
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Console_below_a_path_of_the_application_is_only_for_operators()
     {
         var instance = _all[0];

@@ -11,7 +11,7 @@ namespace TiKvActors.WebConsole.Tests;
 [Trait("Tier", "Full")]
 public sealed class PageBrowserTests(PageBrowserTests.SingleNode node) : IClassFixture<PageBrowserTests.SingleNode>
 {
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Search_for_a_setting_shows_the_value_that_is_in_force()
     {
         await node.RunAsync(0, "ctl", "config", "set", "leader-schedule-limit", "17");
@@ -32,7 +32,7 @@ public sealed class PageBrowserTests(PageBrowserTests.SingleNode node) : IClassF
         }
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Data_page_creates_keys_even_with_empty_values()
     {
         foreach (var kind in new[] { "raw", "transactional" })
@@ -48,7 +48,7 @@ public sealed class PageBrowserTests(PageBrowserTests.SingleNode node) : IClassF
         Assert.Equal(0, (await node.Client.Transactions.GetAsync("new:<b>transactional"))?.Length);
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Settings_page_has_the_command_for_each_setting_of_PD()
     {
         await using var browser = await Browser.OpenAsync($"{node.Management}/settings?show=all");
@@ -60,7 +60,7 @@ public sealed class PageBrowserTests(PageBrowserTests.SingleNode node) : IClassF
             .ToContainTextAsync("Restart each node");
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task New_key_gets_the_chosen_kind_and_its_value_as_it_was_typed()
     {
         string[] values = ["""{"path":"C:\\tmp"}""", @"C:\new\x41", """("not", "a tuple")""", "a+b &c%20 é"];
@@ -79,7 +79,7 @@ public sealed class PageBrowserTests(PageBrowserTests.SingleNode node) : IClassF
         }
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Data_and_Watch_choose_the_same_kind_of_keys()
     {
         await node.Client.Raw.PutAsync("only-raw", "v");
@@ -96,7 +96,7 @@ public sealed class PageBrowserTests(PageBrowserTests.SingleNode node) : IClassF
         }
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Table_marks_expired_records_and_a_mistyped_search_keeps_its_page()
     {
         var logins = new TikvTable<Login, int>("login", login => login.Id);
@@ -120,7 +120,7 @@ public sealed class PageBrowserTests(PageBrowserTests.SingleNode node) : IClassF
         await Expect(browser.Page.Locator("#record")).ToContainTextAsync("Expired");
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Events_beyond_the_first_page_are_counted_and_can_be_reached()
     {
         await using var browser = await Browser.OpenAsync(node.Management);
@@ -133,7 +133,7 @@ public sealed class PageBrowserTests(PageBrowserTests.SingleNode node) : IClassF
         await Expect(browser.Page.Locator("#events .card-header")).ToContainTextAsync("201 to 2");
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Regions_with_long_bounds_differ_and_a_new_order_begins_on_the_first_page()
     {
         var prefix = $"tenant/{new string('x', 200)}/";
@@ -154,7 +154,7 @@ public sealed class PageBrowserTests(PageBrowserTests.SingleNode node) : IClassF
         await Expect(browser.Page.Locator("#regions .card-header")).ToContainTextAsync(new Regex(@"\D1 to 50"));
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Latency_of_a_lone_request_is_drawn()
     {
         await using var browser = await Browser.OpenAsync($"{node.Management}/");
@@ -179,7 +179,7 @@ public sealed class PageBrowserTests(PageBrowserTests.SingleNode node) : IClassF
         Assert.InRange(coloredPixels, 8, 80);
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Change_of_access_that_must_fail_is_refused_before_its_confirmation()
     {
         await using var browser = await Browser.OpenAsync($"{node.Management}/access");
@@ -199,7 +199,7 @@ public sealed class PageBrowserTests(PageBrowserTests.SingleNode node) : IClassF
         await Expect(browser.Rows("Events").Filter(new() { HasText = "ChangeAccess" })).ToHaveCountAsync(0);
     }
 
-    [ProgramFact(Browser.Program)]
+    [Fact, NeedsProgram(Browser.Program)]
     public async Task Watch_goes_on_while_it_is_paused_and_admits_a_gap_after_its_tab_was_hidden()
     {
         await using var paused = await Browser.OpenAsync($"{node.Management}/watch?prefix=paused&kind=raw");
@@ -236,8 +236,6 @@ public sealed class PageBrowserTests(PageBrowserTests.SingleNode node) : IClassF
         : PlaygroundProcess("--ephemeral --stores 1 --set tikv.management.data=write", Ports.FreeOffset()),
             IAsyncLifetime
     {
-        Task IAsyncLifetime.InitializeAsync() => ReadyAsync();
-
-        Task IAsyncLifetime.DisposeAsync() => DisposeAsync().AsTask();
+        public async ValueTask InitializeAsync() => await ReadyAsync();
     }
 }

@@ -5,7 +5,7 @@ using TiKvActors.Client.Queues;
 
 namespace TiKvActors.WebConsole.Tests;
 
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class TablePageTests(SharedPlayground cluster) : IDisposable
 {
     private readonly HttpClient _http = new() { BaseAddress = new Uri(cluster.Management) };

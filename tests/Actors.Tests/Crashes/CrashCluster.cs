@@ -67,7 +67,7 @@ public sealed class CrashCluster : IAsyncLifetime
 
     private IEnumerable<TestNode> Mortal => _cluster.Nodes.Where(n => n.Number != 1);
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _cluster = await TestCluster.StartAsync(
             4,
@@ -86,7 +86,7 @@ public sealed class CrashCluster : IAsyncLifetime
         await _cluster.Client.SplitAsync("k");
     }
 
-    public async Task DisposeAsync() => await _cluster.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _cluster.DisposeAsync();
 
     /// <summary>
     /// Crashes a node at one fail point, and at another one while it restarts, if <paramref name="second"/> names one.

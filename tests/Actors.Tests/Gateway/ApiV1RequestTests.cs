@@ -11,14 +11,14 @@ namespace TiKvActors.Actors.Tests.Gateway;
 /// Sends raw requests as TiKV's clients do without a keyspace: to the region whose bounds contain the plain key. The
 /// keys are between "q" and "t", where the bounds of the raw regions are, too.
 /// </summary>
-[Collection(nameof(ThreeNodes))]
+[Collection<ThreeNodes>]
 public sealed class ApiV1RequestTests(ThreeNodes shared) : IAsyncLifetime
 {
     private static readonly string[] _keys = ["q1", "q2", "q3", "r", "r\0\0\0a", "r\0\0\0z", "r1", "s1"];
 
     private readonly TestCluster _cluster = shared.Cluster;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await _cluster.Client.SplitAsync("q2");
         await _cluster.Client.SplitAsync("r1");
@@ -26,7 +26,7 @@ public sealed class ApiV1RequestTests(ThreeNodes shared) : IAsyncLifetime
             await SendAsync<RawPutResponse>(key, new RawPutRequest { Key = Bytes(key), Value = Bytes($"={key}") });
     }
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Fact]
     public async Task Plain_keys_are_those_of_the_keyspace_DEFAULT()

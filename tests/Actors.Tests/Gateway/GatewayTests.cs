@@ -9,7 +9,7 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Actors.Tests.Gateway;
 
 /// <summary>Tests the gateway on one node: nothing here depends on replication.</summary>
-[Collection(nameof(OneNode))]
+[Collection<OneNode>]
 public sealed class GatewayTests(OneNode shared)
 {
     private readonly TestCluster _cluster = shared.Cluster;

@@ -10,13 +10,11 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Actors.Tests.Gateway;
 
-public sealed class RequestRouterTests : IAsyncLifetime
+public sealed class RequestRouterTests : IAsyncDisposable
 {
     private readonly ActorSystem _system = ActorSystem.Create("calls");
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public Task DisposeAsync() => _system.Terminate();
+    public async ValueTask DisposeAsync() => await _system.Terminate();
 
     /// <summary>PD answers only after the request has timed out.</summary>
     [Fact]

@@ -16,25 +16,19 @@ public abstract class SharedCluster(int nodes, string config = "") : IAsyncLifet
     /// </summary>
     public string NewPrefix() => $"t{++_prefixes:000}/";
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         Cluster = await TestCluster.StartAsync(nodes, config);
         await Eventually.TrueAsync(() => Cluster.Nodes.All(node => node.StoreId != 0), "all stores serve");
     }
 
-    public async Task DisposeAsync() => await Cluster.DisposeAsync();
+    public async ValueTask DisposeAsync() => await Cluster.DisposeAsync();
 }
 
 /// <summary>The shared cluster for tests that don't depend on replication.</summary>
-public sealed class OneNode() : SharedCluster(1);
+public sealed class OneNode() : SharedCluster(1), ICollectionFixture<OneNode>;
 
 /// <summary>
 /// The shared cluster with three replicas of each region. Requests wait for a lock until the test releases it.
 /// </summary>
-public sealed class ThreeNodes() : SharedCluster(3, "tikv.region.max-lock-wait = 30s");
-
-[CollectionDefinition(nameof(OneNode))]
-public sealed class OneNodeCollection : ICollectionFixture<OneNode>;
-
-[CollectionDefinition(nameof(ThreeNodes))]
-public sealed class ThreeNodesCollection : ICollectionFixture<ThreeNodes>;
+public sealed class ThreeNodes() : SharedCluster(3, "tikv.region.max-lock-wait = 30s"), ICollectionFixture<ThreeNodes>;

@@ -44,9 +44,7 @@ public sealed class RocksDbSnapshotStoreTests : SnapshotStorePluginTests
         });
     }
 
-    public override Task InitializeAsync() => Task.CompletedTask;
-
-    public override Task DisposeAsync() => _plugins.DisposeAsync();
+    public override async ValueTask DisposeAsync() => await _plugins.DisposeAsync();
 
     protected override Task ReopenAsync() => _plugins.ReopenAsync();
 

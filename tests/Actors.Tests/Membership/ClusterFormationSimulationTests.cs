@@ -1,5 +1,4 @@
 using TiKvActors.Cluster.Membership;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Actors.Tests.Membership;
 

@@ -22,7 +22,7 @@ namespace TiKvActors.Actors.Tests.Membership;
 /// Tests that the meta group members form an Akka cluster without seed nodes. The nodes have real remoting and
 /// directories.
 /// </summary>
-public sealed class ClusterFormationTests : IAsyncLifetime
+public sealed class ClusterFormationTests : IAsyncDisposable
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
@@ -45,9 +45,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
 
     private readonly TestCluster _group = new(Config, restartsSystems: false);
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public Task DisposeAsync() => _group.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _group.DisposeAsync();
 
     [Fact]
     public async Task Nodes_that_start_together_form_one_cluster_and_clients_join_it()

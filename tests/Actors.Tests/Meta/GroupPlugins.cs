@@ -22,11 +22,11 @@ public sealed class GroupPlugins : IAsyncLifetime
 
     public ActorSystem System => Node.System;
 
-    public Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         Node.Start();
         // The plugins' calls have a short deadline, which must not include the start of the node.
-        return Node.Tikv.Started;
+        await Node.Tikv.Started;
     }
 
     public async Task ReopenAsync()
@@ -35,5 +35,5 @@ public sealed class GroupPlugins : IAsyncLifetime
         await InitializeAsync();
     }
 
-    public async Task DisposeAsync() => await _group.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _group.DisposeAsync();
 }

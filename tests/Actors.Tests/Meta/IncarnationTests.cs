@@ -23,10 +23,10 @@ public sealed class IncarnationTests : IAsyncLifetime
     /// Waits until the group is bootstrapped, which needs all members. An actor that starts earlier may stop, because
     /// its calls time out.
     /// </summary>
-    public Task InitializeAsync() =>
-        Eventually.TrueAsync(() => Counter.Start(_group.Nodes[0].System).StartsAsync(), "the group is founded");
+    public async ValueTask InitializeAsync() =>
+        await Eventually.TrueAsync(() => Counter.Start(_group.Nodes[0].System).StartsAsync(), "the group is founded");
 
-    public Task DisposeAsync() => _group.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _group.DisposeAsync();
 
     /// <summary>
     /// The older incarnation is fenced at its next write, so it acknowledges nothing that the younger one does not

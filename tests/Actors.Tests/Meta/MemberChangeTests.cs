@@ -20,7 +20,7 @@ namespace TiKvActors.Actors.Tests.Meta;
 /// Tests adding, replacing and removing meta group members while it serves requests, on nodes with real remoting and
 /// directories.
 /// </summary>
-public sealed class MemberChangeTests : IAsyncLifetime
+public sealed class MemberChangeTests : IAsyncDisposable
 {
     private const string Config = """
         tikv.internal.region.log-compaction-threshold = 16 KiB
@@ -33,9 +33,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
     private TestCluster _group = new(Config);
     private long _written;
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public Task DisposeAsync() => _group.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _group.DisposeAsync();
 
     /// <summary>
     /// The new member waits until it is added. It receives everything that was written before, and counts towards the

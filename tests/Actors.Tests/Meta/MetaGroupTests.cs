@@ -10,7 +10,7 @@ using Query = TiKvActors.Protocol.MetaQuery.Types;
 namespace TiKvActors.Actors.Tests.Meta;
 
 /// <summary>Tests the meta group on nodes with real remoting and directories.</summary>
-public sealed class MetaGroupTests : IAsyncLifetime
+public sealed class MetaGroupTests : IAsyncDisposable
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
@@ -21,9 +21,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
         """
     );
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public Task DisposeAsync() => _group.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _group.DisposeAsync();
 
     /// <summary>
     /// The first start needs all members, and later starts need any majority. No acknowledged event is lost, whichever

@@ -111,10 +111,6 @@ public sealed class ReplicatedJournalTests(GroupPlugins plugins) : JournalPlugin
         );
     }
 
-    public override Task InitializeAsync() => Task.CompletedTask;
-
-    public override Task DisposeAsync() => Task.CompletedTask;
-
     protected override Task ReopenAsync() => plugins.ReopenAsync();
 
     protected override (int SerializerId, string Manifest) StoredWith()

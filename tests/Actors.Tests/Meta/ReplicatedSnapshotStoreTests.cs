@@ -41,10 +41,6 @@ public sealed class ReplicatedSnapshotStoreTests(GroupPlugins plugins)
         Assert.Empty(await Numbers());
     }
 
-    public override Task InitializeAsync() => Task.CompletedTask;
-
-    public override Task DisposeAsync() => Task.CompletedTask;
-
     protected override Task ReopenAsync() => plugins.ReopenAsync();
 
     protected override (int SerializerId, string Manifest) StoredWith()

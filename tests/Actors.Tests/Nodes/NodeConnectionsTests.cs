@@ -7,7 +7,7 @@ using TiKvActors.Actors.Tests.Harness;
 
 namespace TiKvActors.Actors.Tests.Nodes;
 
-public sealed class NodeConnectionsTests : IAsyncLifetime
+public sealed class NodeConnectionsTests : IAsyncDisposable
 {
     private static readonly Address _here = Address.Parse("akka.tcp://tikv@127.0.0.1:1");
     private static readonly Address _there = Address.Parse("akka.tcp://tikv@127.0.0.1:2");
@@ -18,13 +18,9 @@ public sealed class NodeConnectionsTests : IAsyncLifetime
     );
     private readonly NodeLog _log = new();
 
-    public Task InitializeAsync()
-    {
-        _log.Follow(_system);
-        return Task.CompletedTask;
-    }
+    public NodeConnectionsTests() => _log.Follow(_system);
 
-    public Task DisposeAsync() => _system.Terminate();
+    public async ValueTask DisposeAsync() => await _system.Terminate();
 
     [Fact]
     public async Task Unreachable_node_is_logged_once_until_it_is_reached_again()

@@ -10,7 +10,7 @@ using Kind = TiKvActors.Protocol.NodeEvent.Types.Kind;
 namespace TiKvActors.Actors.Tests.Nodes;
 
 /// <summary>Asks the monitors of real nodes from another actor system.</summary>
-[Collection(nameof(ThreeNodes))]
+[Collection<ThreeNodes>]
 public sealed class NodeReportTests(ThreeNodes shared)
 {
     private readonly string _prefix = shared.NewPrefix();

@@ -8,7 +8,7 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Actors.Tests.Placement;
 
 /// <summary>Tests PD on the replicated journal, with incarnations that follow each other or run concurrently.</summary>
-public sealed class PdIncarnationTests : IAsyncLifetime
+public sealed class PdIncarnationTests : IAsyncDisposable
 {
     // PD persists an event for every second id that it allocates, because it reserves only one id ahead.
     private readonly TestCluster _group = new(
@@ -22,9 +22,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
 
     public PdIncarnationTests() => _group.StartWithoutPd();
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public Task DisposeAsync() => _group.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _group.DisposeAsync();
 
     [Fact]
     public async Task PD_resumes_on_another_node_with_everything_that_it_has_acknowledged()

@@ -6,7 +6,6 @@ using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Storage;
-using Xunit.Abstractions;
 using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Tests.Placement;
@@ -33,13 +32,13 @@ public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
         """
     );
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _group.Start();
         await _group.AllAreMembersAsync();
     }
 
-    public Task DisposeAsync() => _group.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _group.DisposeAsync();
 
     [Fact]
     public async Task PD_moves_when_its_node_leaves_and_every_node_finds_it()

@@ -12,7 +12,7 @@ namespace TiKvActors.Actors.Tests.Placement;
 /// <summary>
 /// Tests that timestamps stay in order when PD moves from one incarnation to the next, on the replicated journal.
 /// </summary>
-public sealed class PdTimestampTests : IAsyncLifetime
+public sealed class PdTimestampTests : IAsyncDisposable
 {
     private readonly TestCluster _group = new(
         """
@@ -24,9 +24,7 @@ public sealed class PdTimestampTests : IAsyncLifetime
 
     public PdTimestampTests() => _group.StartWithoutPd();
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public Task DisposeAsync() => _group.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _group.DisposeAsync();
 
     [Theory]
     [InlineData(true)]

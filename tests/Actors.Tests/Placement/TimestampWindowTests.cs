@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Tests.Placement;
 
-public sealed class TimestampWindowTests : IAsyncLifetime
+public sealed class TimestampWindowTests : IAsyncDisposable
 {
     // PD must not take a snapshot during the test, because it would delete the events.
     private readonly TestCluster _group = new(
@@ -15,9 +15,7 @@ public sealed class TimestampWindowTests : IAsyncLifetime
 
     public TimestampWindowTests() => _group.StartWithoutPd();
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public Task DisposeAsync() => _group.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _group.DisposeAsync();
 
     [Fact]
     public async Task Timestamp_window_is_persisted_before_a_timestamp_is_issued()

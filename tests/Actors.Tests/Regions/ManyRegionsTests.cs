@@ -8,7 +8,6 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
-using Xunit.Abstractions;
 using TsoRequest = TiKvActors.Protocol.Pdpb.TsoRequest;
 using TsoResponse = TiKvActors.Protocol.Pdpb.TsoResponse;
 

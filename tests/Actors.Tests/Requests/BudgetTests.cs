@@ -5,7 +5,6 @@ using TiKvActors.Client;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Actors.Tests.Requests;
 

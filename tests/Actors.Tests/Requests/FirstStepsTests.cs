@@ -2,7 +2,7 @@ using TiKvActors.Actors.Tests.Harness;
 
 namespace TiKvActors.Actors.Tests.Requests;
 
-[Collection(nameof(ThreeNodes))]
+[Collection<ThreeNodes>]
 public sealed class FirstStepsTests(ThreeNodes shared)
 {
     [Fact]

@@ -11,7 +11,7 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Actors.Tests.Requests;
 
 /// <summary>Sends raw requests by actor messages to a cluster of three nodes.</summary>
-[Collection(nameof(ThreeNodes))]
+[Collection<ThreeNodes>]
 public sealed class RequestTests(ThreeNodes shared)
 {
     private readonly TestCluster _cluster = shared.Cluster;

@@ -8,7 +8,7 @@ namespace TiKvActors.Actors.Tests.Serialization;
 /// <summary>
 /// Messages with which an attacker who reaches the port of the actor protocol tries to make a node create objects.
 /// </summary>
-[Collection(nameof(OneNode))]
+[Collection<OneNode>]
 public sealed class HostileMessageTests(OneNode shared)
 {
     private static int _created;

@@ -14,7 +14,7 @@ namespace TiKvActors.Actors.Tests.Serialization;
 /// Tests the codecs of network messages and log entries with mutated bytes. They must return a message or throw a
 /// documented exception, and must not allocate far more memory than the input has bytes.
 /// </summary>
-public sealed class MutatedBytesTests : IAsyncLifetime
+public sealed class MutatedBytesTests : IAsyncDisposable
 {
     // The worst case is a message that consists of empty messages: a few bytes are enough for each object.
     private const int AllocatedPerByte = 512;
@@ -24,9 +24,7 @@ public sealed class MutatedBytesTests : IAsyncLifetime
         ConfigurationFactory.ParseString(RemotingDefaults.Reference)
     );
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public Task DisposeAsync() => _system.Terminate();
+    public async ValueTask DisposeAsync() => await _system.Terminate();
 
     [Fact]
     public void Mutated_messages_are_parsed_or_refused()

@@ -9,16 +9,14 @@ using TiKvActors.Protocol.Serialization;
 
 namespace TiKvActors.Actors.Tests.Serialization;
 
-public sealed class ProtocolSerializerTests : IAsyncLifetime
+public sealed class ProtocolSerializerTests : IAsyncDisposable
 {
     private readonly ActorSystem _system = ActorSystem.Create(
         "serialization",
         ConfigurationFactory.ParseString(RemotingDefaults.Reference)
     );
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public Task DisposeAsync() => _system.Terminate();
+    public async ValueTask DisposeAsync() => await _system.Terminate();
 
     [Fact]
     public void Serializer_handles_every_message_under_its_fixed_id()

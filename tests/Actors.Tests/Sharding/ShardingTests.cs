@@ -55,7 +55,7 @@ public sealed partial class ShardingTests : IAsyncLifetime
     private TestCluster _cluster = null!;
     private ActorSystem _client = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _cluster = await TestCluster.StartAsync(config: _config, allAreMembers: true);
         _client = ActorSystem.Create(
@@ -75,7 +75,7 @@ public sealed partial class ShardingTests : IAsyncLifetime
         await AreMembersAsync(4);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _client.Terminate();
         await _cluster.DisposeAsync();

@@ -27,9 +27,10 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared)
 
     private ITransactionClient Transactions => _tikv.Transactions;
 
-    public async Task InitializeAsync() => _tikv = await ActorClient.ConnectAsync($"127.0.0.1:{_cluster.Node(1).Port}");
+    public async ValueTask InitializeAsync() =>
+        _tikv = await ActorClient.ConnectAsync($"127.0.0.1:{_cluster.Node(1).Port}");
 
-    public async Task DisposeAsync() => await _tikv.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _tikv.DisposeAsync();
 
     [Fact]
     public async Task Lagging_follower_answers_a_replica_read_only_after_it_has_applied_the_commit()

@@ -14,7 +14,7 @@ namespace TiKvActors.Actors.Tests.Transactions;
 /// Sends the messages of transactions directly to the region's leader, as TiKV's clients do. The keys are those of API
 /// V1, in a cluster that also has keys of V2.
 /// </summary>
-[Collection(nameof(ThreeNodes))]
+[Collection<ThreeNodes>]
 public sealed class TransactionTests(ThreeNodes shared)
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);

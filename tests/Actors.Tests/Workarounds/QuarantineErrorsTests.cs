@@ -6,14 +6,12 @@ using TiKvActors.Actors.Workarounds;
 
 namespace TiKvActors.Actors.Tests.Workarounds;
 
-public sealed class QuarantineErrorsTests : IAsyncLifetime
+public sealed class QuarantineErrorsTests : IAsyncDisposable
 {
     private readonly ExtendedActorSystem _own = Start();
     private readonly ExtendedActorSystem _other = Start();
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public Task DisposeAsync() => Task.WhenAll(_own.Terminate(), _other.Terminate());
+    public async ValueTask DisposeAsync() => await Task.WhenAll(_own.Terminate(), _other.Terminate());
 
     [Fact]
     public async Task System_notices_that_it_has_quarantined_the_one_that_it_connects_to()

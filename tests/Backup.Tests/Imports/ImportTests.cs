@@ -3,7 +3,7 @@ using TiKvActors.Client;
 namespace TiKvActors.Backup.Tests.Imports;
 
 /// <summary>Bulk loads, and what they share with restores: the closed range, resuming and aborting.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class ImportTests(SharedPlayground cluster) : BackupTestBase
 {
     [Fact]

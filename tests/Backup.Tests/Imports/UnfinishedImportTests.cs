@@ -7,7 +7,7 @@ using TiKvActors.Client;
 namespace TiKvActors.Backup.Tests.Imports;
 
 /// <summary>Backups and logs of a keyspace or a cluster in which an import has fenced some keys.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class UnfinishedImportTests(SharedPlayground cluster) : BackupTestBase
 {
     [Fact]

@@ -5,7 +5,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup.Tests.Jobs;
 
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class BackupChunkRunnerTests(SharedPlayground cluster) : BackupTestBase
 {
     /// <param name="emptyReports">The steps are to read the file, to send its rows, and to verify them.</param>

@@ -8,7 +8,6 @@ using TiKvActors.Client.Admin;
 using TiKvActors.Hosting;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Backup.Tests.Jobs;
 

@@ -6,7 +6,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Backup.Tests.Jobs;
 
 /// <summary>Backups, restores and flashbacks within one cluster.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class BackupTests(SharedPlayground cluster) : BackupTestBase
 {
     [Fact]

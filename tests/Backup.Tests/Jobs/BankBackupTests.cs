@@ -2,7 +2,6 @@ using TiKvActors.Backup.Tests.Logs;
 using TiKvActors.Client;
 using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Backup.Tests.Jobs;
 

@@ -7,7 +7,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Backup.Tests.Jobs;
 
 /// <summary>Tests backups beside a transaction whose lock is valid for a day.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 [Trait("Tier", "Full")]
 public sealed class BlockingLockTests(SharedPlayground cluster) : BackupTestBase
 {

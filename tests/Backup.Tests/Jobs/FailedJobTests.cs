@@ -10,7 +10,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Backup.Tests.Jobs;
 
 /// <summary>What a job leaves when it fails, and how far the next attempt trusts that.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class FailedJobTests(SharedPlayground cluster) : BackupTestBase
 {
     private string[] DataFiles => Directory.GetFiles($"{Location}", "*.rows", SearchOption.AllDirectories);

@@ -3,7 +3,7 @@ using TiKvActors.Client.Queues;
 
 namespace TiKvActors.Backup.Tests.Jobs;
 
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class FlashbackQueueTests(SharedPlayground cluster) : BackupTestBase
 {
     [Fact]

@@ -3,7 +3,7 @@ using TiKvActors.Client;
 namespace TiKvActors.Backup.Tests.Jobs;
 
 /// <summary>Commands find the keys of clients without a keyspace, or say that they overlook them.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class NoKeyspaceCommandTests(SharedPlayground cluster) : BackupTestBase, IAsyncLifetime
 {
     private const string None = "--keyspace=.none";
@@ -15,13 +15,17 @@ public sealed class NoKeyspaceCommandTests(SharedPlayground cluster) : BackupTes
 
     private TikvClient _client = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _client = await cluster.OpenAsync(".none");
         await PutAllAsync("old");
     }
 
-    public Task DisposeAsync() => DeleteAllAsync();
+    public async ValueTask DisposeAsync()
+    {
+        Dispose();
+        await DeleteAllAsync();
+    }
 
     [Fact]
     public async Task Command_that_finds_nothing_in_DEFAULT_points_to_the_keys()

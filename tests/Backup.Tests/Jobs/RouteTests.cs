@@ -6,7 +6,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Backup.Tests.Jobs;
 
 /// <summary>Whether the nodes or the client move the data of a backup or restore.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
 {
     private const string DataFile = "00000000000000000000000000000000.rows";

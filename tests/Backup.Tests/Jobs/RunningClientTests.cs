@@ -4,7 +4,7 @@ using TiKvActors.Client.Locks;
 namespace TiKvActors.Backup.Tests.Jobs;
 
 /// <summary>Tests that the clients that keep running notice a flashback.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class RunningClientTests(SharedPlayground cluster)
 {
     [Fact]
@@ -49,7 +49,7 @@ public sealed class RunningClientTests(SharedPlayground cluster)
         using var interruption = new CancellationTokenSource();
         var flashback = client.Backups.FlashbackAsync(default, default, ulong.Parse(past), interruption.Token);
         var error = await Eventually.NotNullAsync(
-            () => Record.ExceptionAsync(() => client.Transactions.GetAsync("k")),
+            async () => await Record.ExceptionAsync(() => client.Transactions.GetAsync("k")),
             "the keys are fenced"
         );
         await interruption.CancelAsync();

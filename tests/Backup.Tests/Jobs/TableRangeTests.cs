@@ -6,7 +6,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Backup.Tests.Jobs;
 
 /// <summary>Operations on ranges with tables. Lines refer to products, and notes stand alone.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class TableRangeTests(SharedPlayground cluster) : BackupTestBase
 {
     private readonly TikvTable<Item, (int, int)> _lines = new(

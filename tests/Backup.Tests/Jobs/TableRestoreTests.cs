@@ -2,7 +2,7 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Backup.Tests.Jobs;
 
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class TableRestoreTests(SharedPlayground cluster) : BackupTestBase
 {
     [Fact]

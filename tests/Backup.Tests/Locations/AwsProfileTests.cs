@@ -16,9 +16,9 @@ public sealed class AwsProfileTests : IAsyncLifetime
     private readonly TemporaryDirectory _home = new();
     private readonly Services _services = new() { BodyDelay = TimeSpan.FromMilliseconds(200) };
 
-    public Task InitializeAsync() => _services.StartAsync();
+    public async ValueTask InitializeAsync() => await _services.StartAsync();
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _services.DisposeAsync();
         _home.Dispose();

@@ -8,9 +8,9 @@ public sealed class AzureContainerTests : IAsyncLifetime
 {
     private readonly MockAzureServer _server = new();
 
-    public Task InitializeAsync() => _server.StartAsync();
+    public async ValueTask InitializeAsync() => await _server.StartAsync();
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
     [Fact]
     public async Task Error_whose_body_comes_late_does_not_block_the_thread_that_polls_sockets()

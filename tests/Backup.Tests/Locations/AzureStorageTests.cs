@@ -11,9 +11,9 @@ public sealed class AzureStorageTests : IAsyncLifetime
     // Both APIs report errors with a status and in XML.
     private readonly FailingS3Server _server = new();
 
-    public Task InitializeAsync() => _server.StartAsync();
+    public async ValueTask InitializeAsync() => await _server.StartAsync();
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
     [Theory]
     [InlineData("azure://backups/shop")]

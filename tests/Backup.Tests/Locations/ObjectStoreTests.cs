@@ -19,7 +19,7 @@ public sealed class ObjectStoreTests : BackupTestBase
     private const string Secret = "SecretOfTheTest0";
     private const string WrongSecret = "SecretOfAnother0";
 
-    [ProgramFact(Seaweed)]
+    [Fact, NeedsProgram(Seaweed)]
     public async Task Backup_and_log_in_SeaweedFS_are_restored_and_deleted()
     {
         using var data = new TemporaryDirectory();
@@ -34,7 +34,7 @@ public sealed class ObjectStoreTests : BackupTestBase
         await BackUpAndRestoreAsync($"s3://backups/shop?endpoint={endpoint}");
     }
 
-    [ProgramFact(Azurite)]
+    [Fact, NeedsProgram(Azurite)]
     public async Task Backup_and_log_in_Azurite_are_restored_and_deleted()
     {
         var port = 20160 + Ports.FreeOffset();

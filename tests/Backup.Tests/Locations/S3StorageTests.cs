@@ -10,9 +10,9 @@ public sealed class S3StorageTests : IAsyncLifetime
 
     private readonly FailingS3Server _server = new();
 
-    public Task InitializeAsync() => _server.StartAsync();
+    public async ValueTask InitializeAsync() => await _server.StartAsync();
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 
     /// <summary>
     /// After a lost response, the second attempt to create the manifest finds the manifest of the first one.

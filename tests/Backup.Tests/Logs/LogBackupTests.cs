@@ -6,7 +6,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup.Tests.Logs;
 
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
 {
     [Fact]
@@ -201,7 +201,7 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
         Assert.Equal([("k", "last")], await ScanTransactionalAsync(client));
     }
 
-    [ProgramFact("mkfifo")]
+    [Fact, NeedsProgram("mkfifo")]
     public async Task Removal_waits_until_the_log_backup_has_stopped()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();

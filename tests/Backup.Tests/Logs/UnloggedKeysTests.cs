@@ -8,7 +8,7 @@ using TiKvActors.Protocol.Etcdserverpb;
 namespace TiKvActors.Backup.Tests.Logs;
 
 /// <summary>Tests the keys that only full backups have: raw keys, and those of etcd's API.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class UnloggedKeysTests(SharedPlayground cluster) : BackupTestBase
 {
     [Fact]

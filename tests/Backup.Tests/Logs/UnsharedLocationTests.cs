@@ -1,5 +1,4 @@
 using TiKvActors.Client.Admin;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Backup.Tests.Logs;
 

@@ -158,7 +158,7 @@ public sealed class EventIndexTests
             );
             await process.WriteAsync("7", 1);
             var failures = await Task.WhenAll(
-                Enumerable.Range(0, 20).Select(i => Record.ExceptionAsync(() => process.WriteAsync($"{i}", 1)))
+                Enumerable.Range(0, 20).Select(i => Record.ExceptionAsync(() => process.WriteAsync($"{i}", 1)).AsTask())
             );
             Assert.IsType<WriterFencedException>(failures[7]);
             Assert.Equal(19, failures.Count(failure => failure is null));

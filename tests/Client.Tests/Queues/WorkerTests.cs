@@ -5,7 +5,7 @@ using TiKvActors.Client.Queues;
 namespace TiKvActors.Client.Tests.Queues;
 
 /// <summary>Tests how attempts end, with a fake cluster in real time.</summary>
-public sealed class WorkerTests : IAsyncLifetime, IDisposable
+public sealed class WorkerTests : IAsyncLifetime
 {
     private readonly TikvQueue<string> _queue = new("mail");
     private readonly CancellationTokenSource _stopping = new();
@@ -16,17 +16,16 @@ public sealed class WorkerTests : IAsyncLifetime, IDisposable
 
     private ITransactionClient Transactions => _client.Transactions;
 
-    public async Task InitializeAsync() =>
+    public async ValueTask InitializeAsync() =>
         _client = await new FakeCluster { Time = TimeProvider.System }.ConnectAsync();
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _never.TrySetResult();
         await StopAsync();
         await _client.DisposeAsync();
+        _stopping.Dispose();
     }
-
-    public void Dispose() => _stopping.Dispose();
 
     [Fact]
     public async Task Handler_that_finishes_after_a_shutdown_has_begun_completes_its_job()

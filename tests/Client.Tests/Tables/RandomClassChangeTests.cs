@@ -215,7 +215,7 @@ public sealed partial class RandomClassChangeTests
             while (true)
             {
                 _isOlderShutOut |= shutsOut;
-                var running = Record.ExceptionAsync(() => change(newer.Client));
+                var running = Record.ExceptionAsync(() => change(newer.Client)).AsTask();
                 await WorkAsync(older, newer, calls: 15);
                 while (!running.IsCompleted)
                     await WorkAsync(older, newer, calls: 1);

@@ -14,13 +14,13 @@ public sealed class GrpcClientTests : IAsyncLifetime
     private GrpcServer _node = null!;
     private FakeCluster _cluster = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _node = await GrpcServer.StartAsync(() => _cluster);
         _cluster = new FakeCluster { Addresses = [_node.Address, "127.0.0.1:1", "127.0.0.1:2"] };
     }
 
-    public async Task DisposeAsync() => await _node.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _node.DisposeAsync();
 
     [Fact]
     public async Task Every_kind_of_call_works_over_gRPC()

@@ -29,13 +29,13 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     private GrpcTransport _transport = null!;
     private GrpcServer.Handler _handler = (request, _) => Task.FromResult(Echo(request));
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _server = await GrpcServer.StartAsync((request, cancellation) => _handler(request, cancellation));
         _transport = new GrpcTransport(_options);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _transport.DisposeAsync().AsTask().WaitAsync(_timeout);
         await _server.DisposeAsync();

@@ -14,7 +14,7 @@ namespace TiKvActors.ClusterSupport.Persistence;
 /// The base of the tests of persistence plugins. They send the plugin's messages directly, without a persistent actor,
 /// so they see every response. They check what Akka.Persistence's own test kit (TCK) demands of every plugin.
 /// </summary>
-public abstract class PluginTests : IAsyncLifetime
+public abstract class PluginTests : IAsyncDisposable
 {
     protected static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
 
@@ -63,9 +63,7 @@ public abstract class PluginTests : IAsyncLifetime
 
     protected abstract ActorSystem System { get; }
 
-    public abstract Task InitializeAsync();
-
-    public abstract Task DisposeAsync();
+    public virtual ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     /// <summary>
     /// Stops the actor system, closes and reopens the storage of the plugin, and starts a new actor system.

@@ -1,6 +1,5 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Etcdserverpb;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Conformance.Etcd;
 
@@ -11,7 +10,7 @@ public sealed class EtcdComparisonTests(ITestOutputHelper output)
     private const int Rounds = 50;
     private const int RequestsPerRound = 200;
 
-    [ProgramFact("etcd")]
+    [Fact, NeedsProgram("etcd")]
     public async Task Random_requests_get_the_same_responses_and_events_as_from_etcd()
     {
         using var directory = new TemporaryDirectory();

@@ -13,7 +13,7 @@ public sealed class EtcdctlTests
 {
     private string[] _endpoints = [];
 
-    [ProgramFact("etcdctl")]
+    [Fact, NeedsProgram("etcdctl")]
     public async Task Keys_watches_locks_and_elections_survive_a_kill_of_the_PD_node()
     {
         await using var playground = await PlaygroundProcess.StartAsync(

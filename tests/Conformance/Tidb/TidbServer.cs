@@ -20,7 +20,7 @@ public sealed class TidbServer : IAsyncLifetime
 
     internal Wiretap Wiretap { get; private set; } = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         if (Program is null)
             return;
@@ -36,6 +36,7 @@ public sealed class TidbServer : IAsyncLifetime
 
     public async Task<MySqlConnection> ConnectAsync(string settings = "DO 0")
     {
+        Assert.SkipWhen(Program is null, "TIDB_SERVER does not name a tidb-server");
         var connection = new MySqlConnection(
             $"Server=127.0.0.1;Port={RunningPort ?? 4000 + _offset};User=root;Database=test;"
                 + "Pooling=false;SslMode=None;TreatTinyAsBoolean=false;DefaultCommandTimeout=60"
@@ -45,7 +46,7 @@ public sealed class TidbServer : IAsyncLifetime
         return connection;
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         if (_playground is null)
             return;
@@ -69,9 +70,4 @@ internal static class ConnectionExtensions
         var response = await Answer.OfAsync(connection, sql);
         return response.Error == 0 ? response.Rows : throw new InvalidOperationException($"{sql}: {response.Rows[0]}");
     }
-}
-
-internal sealed class TidbFactAttribute : FactAttribute
-{
-    public TidbFactAttribute() => Skip = TidbServer.Program is null ? "TIDB_SERVER does not name a tidb-server" : null;
 }

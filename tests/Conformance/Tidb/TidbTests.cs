@@ -3,7 +3,6 @@ using MySqlConnector;
 using TiKvActors.Coprocessor.Expressions;
 using TiKvActors.Coprocessor.Jobs;
 using TiKvActors.Coprocessor.Types;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Conformance.Tidb;
 
@@ -26,7 +25,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
 
     private static bool IsRecording => Environment.GetEnvironmentVariable("TKV_REWRITE") == "1";
 
-    [TidbFact]
+    [Fact]
     public async Task Random_queries_have_the_same_results_with_and_without_push_down()
     {
         var queries = int.Parse(Environment.GetEnvironmentVariable("TKV_QUERIES") ?? "5000");
@@ -41,7 +40,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
         Assert.DoesNotContain(Verdict.Differs, _counts.Keys);
     }
 
-    [TidbFact]
+    [Fact]
     public async Task All_characters_have_the_cases_that_TiDB_gives_them()
     {
         await using var sql = await tidb.ConnectAsync(Reset);
@@ -63,7 +62,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
         Assert.Empty(await sql.QueryAsync("SELECT HEX(LEFT(s, 1)) FROM letters WHERE UPPER(s) <> u OR LOWER(s) <> l"));
     }
 
-    [TidbFact]
+    [Fact]
     public async Task Statements_without_paging_finish_on_a_region_that_exceeds_a_response()
     {
         await using var sql = await tidb.ConnectAsync(Reset);
@@ -84,7 +83,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
         );
     }
 
-    [TidbFact]
+    [Fact]
     public async Task Rows_of_megabytes_are_indexed_and_too_many_point_gets_of_them_fail()
     {
         await using var sql = await tidb.ConnectAsync(Reset);
@@ -99,7 +98,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
         Assert.Contains("response too large", refusal.Rows[0]);
     }
 
-    [TidbFact]
+    [Fact]
     public async Task Large_table_is_paged_indexed_analyzed_and_checked()
     {
         await using var sql = await tidb.ConnectAsync(Reset);
@@ -134,7 +133,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
         );
     }
 
-    [TidbFact]
+    [Fact]
     public async Task Table_is_imported_and_unique_indexes_find_their_duplicates()
     {
         await using var sql = await tidb.ConnectAsync(Reset);
@@ -154,7 +153,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
         Assert.Equal(MySqlErrorCode.DuplicateKeyEntry, duplicate.ErrorCode);
     }
 
-    [TidbFact]
+    [Fact]
     public async Task All_characters_have_the_weights_that_TiDB_gives_them()
     {
         await using var sql = await tidb.ConnectAsync(Reset);

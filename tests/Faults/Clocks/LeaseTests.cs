@@ -11,7 +11,6 @@ using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Stress;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Clocks;
 
@@ -49,7 +48,7 @@ public class LeaseTests(ITestOutputHelper print)
         }
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Suspended_leader_returns_no_stale_data_when_it_resumes()
     {
         using var folder = new TemporaryDirectory();

@@ -2,14 +2,13 @@ using System.Globalization;
 using TiKvActors.Backup;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Clocks;
 
 [Trait("Tier", "Full")]
 public sealed class WrongClockTests(ITestOutputHelper print)
 {
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task One_clock_that_is_ahead_expires_nothing()
     {
         using var folder = new TemporaryDirectory();
@@ -41,7 +40,7 @@ public sealed class WrongClockTests(ITestOutputHelper print)
         }
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Time_of_day_finds_its_moment_after_the_clock_was_ahead()
     {
         await using var node = new LoneNode(print);

@@ -4,7 +4,6 @@ using Grpc.Core;
 using Grpc.Net.Client;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Disasters;
 

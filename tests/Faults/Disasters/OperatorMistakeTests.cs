@@ -1,14 +1,13 @@
 using TiKvActors.Client;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
-using Xunit.Abstractions;
 using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 
 namespace TiKvActors.Faults.Disasters;
 
 /// <summary>Runs some sequences of the simulated operators with real processes.</summary>
 [Trait("Tier", "Full")]
-public sealed class OperatorMistakeTests : IAsyncLifetime
+public sealed class OperatorMistakeTests : IAsyncDisposable
 {
     private const string SecondCluster = "would bootstrap a second cluster";
 
@@ -18,9 +17,7 @@ public sealed class OperatorMistakeTests : IAsyncLifetime
     public OperatorMistakeTests(ITestOutputHelper print) =>
         _cluster = new ServerCluster(4, print) { Root = _root.Path, Settings = DisasterTests.Impatient };
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _cluster.DisposeAsync();
         _root.Dispose();

@@ -7,7 +7,6 @@ using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Stores;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Disasters;
 

@@ -6,7 +6,7 @@ namespace TiKvActors.Faults.Disks;
 [Trait("Tier", "Full")]
 public sealed class BackupDiskTests
 {
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Backup_and_restore_fail_on_a_full_disk_and_resume_when_there_is_room()
     {
         using FaultFs stores = new(),

@@ -11,7 +11,7 @@ public sealed class CrashTests
         await run.RunAsync();
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Nothing_acknowledged_is_lost_by_losses_of_power()
     {
         using var run = new CrashRun(
@@ -27,7 +27,7 @@ public sealed class CrashTests
     }
 
     /// <summary>Proves that the tests above would find a log that isn't synced.</summary>
-    [GccTheory]
+    [Theory, NeedsGcc]
     [Trait("Tier", "Full")]
     [InlineData("lie sync */raft/*.log")]
     [InlineData("lie sync */data/*.log")]

@@ -104,7 +104,7 @@ public sealed class DamageTests
     }
 
     /// <summary>The disk fails first while the store runs, then while the store is being opened.</summary>
-    [GccTheory]
+    [Theory, NeedsGcc]
     [InlineData("data")]
     [InlineData("raft")]
     public async Task Store_steps_down_while_its_disk_cannot_be_read_and_returns_afterwards(string engine)

@@ -12,7 +12,7 @@ public sealed class DiskTests
     private const string Opened = "TKA101";
 
     /// <summary>The fault affects the disk of the store that leads.</summary>
-    [GccTheory]
+    [Theory, NeedsGcc]
     [Trait("Tier", "Full")]
     [InlineData("eio sync store-{0}/raft/*.log")]
     [InlineData("eio write store-{0}/data/*.log")]
@@ -56,7 +56,7 @@ public sealed class DiskTests
         await ReplicasAreEqualAsync(fs.Root, folder);
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     [Trait("Tier", "Full")]
     public async Task A_full_disk_refuses_writes_and_serves_reads_until_there_is_room()
     {
@@ -65,7 +65,7 @@ public sealed class DiskTests
         await FillAsync(fs.Root, fs.Environment, () => fs.Set());
     }
 
-    [TmpfsFact]
+    [Fact]
     [Trait("Tier", "Full")]
     public async Task A_full_tmpfs_refuses_writes_and_serves_reads_until_there_is_room()
     {
@@ -76,7 +76,7 @@ public sealed class DiskTests
     /// <summary>
     /// The procedure "Free a full disk" in docs/operating/troubleshooting.md, with RocksDB's default sizes.
     /// </summary>
-    [TmpfsFact]
+    [Fact]
     [Trait("Tier", "Full")]
     public async Task Deleting_keys_frees_a_full_disk_without_a_restart()
     {
@@ -124,7 +124,7 @@ public sealed class DiskTests
     }
 
     /// <param name="reserve">With 1 B, RocksDB is the first to meet the full disk.</param>
-    [TmpfsTheory]
+    [Theory]
     [Trait("Tier", "Full")]
     [InlineData("256 MiB")]
     [InlineData("1 B")]
@@ -291,17 +291,14 @@ internal sealed class Tmpfs : IDisposable
         {
             Programs.Run(["mount", "-t", "tmpfs", "-o", $"size={size}", "tkv-tests", Path]);
         }
-        catch
+        catch (Exception e) when (e is InvalidOperationException or System.ComponentModel.Win32Exception)
         {
             _folder.Dispose();
-            throw;
+            Assert.Skip($"a small disk can only be mounted by root on Linux: {e.Message.Trim()}");
         }
     }
 
     public string Path => _folder.Path;
-
-    public static string? Unavailable { get; } =
-        TryMount() ? null : "a small disk can only be mounted by root on Linux";
 
     public void Resize(string size) => Programs.Run(["mount", "-o", $"remount,size={size}", Path]);
 
@@ -310,31 +307,4 @@ internal sealed class Tmpfs : IDisposable
         Programs.Run(["umount", "-l", Path]);
         _folder.Dispose();
     }
-
-    private static bool TryMount()
-    {
-        if (!OperatingSystem.IsLinux())
-            return false;
-        try
-        {
-            new Tmpfs("1m").Dispose();
-            return true;
-        }
-        catch (Exception e) when (e is InvalidOperationException or System.ComponentModel.Win32Exception)
-        {
-            return false;
-        }
-    }
-}
-
-[AttributeUsage(AttributeTargets.Method)]
-internal sealed class TmpfsFactAttribute : FactAttribute
-{
-    public TmpfsFactAttribute() => Skip = Tmpfs.Unavailable;
-}
-
-[AttributeUsage(AttributeTargets.Method)]
-internal sealed class TmpfsTheoryAttribute : TheoryAttribute
-{
-    public TmpfsTheoryAttribute() => Skip = Tmpfs.Unavailable;
 }

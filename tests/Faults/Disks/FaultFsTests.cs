@@ -9,7 +9,7 @@ namespace TiKvActors.Faults.Disks;
 /// <summary>Tests the file-system layer itself: what a power loss leaves, and which operations fail.</summary>
 public sealed class FaultFsTests
 {
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Content_survives_a_power_loss_once_its_file_is_synced_and_names_once_their_directory_is()
     {
         using var fs = new FaultFs();
@@ -37,7 +37,7 @@ public sealed class FaultFsTests
         Assert.Equal("synced", Read(fs, "kept"));
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task File_names_may_survive_a_power_loss_without_the_content_of_the_files()
     {
         using var fs = new FaultFs();
@@ -52,7 +52,7 @@ public sealed class FaultFsTests
         Assert.Equal("", Read(fs, "new"));
     }
 
-    [GccTheory]
+    [Theory, NeedsGcc]
     [InlineData("prefix")]
     [InlineData("torn")]
     [InlineData("garbage")]
@@ -77,7 +77,7 @@ public sealed class FaultFsTests
             );
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task A_lying_or_failed_sync_keeps_nothing()
     {
         using var fs = new FaultFs();
@@ -88,7 +88,7 @@ public sealed class FaultFsTests
         Assert.Equal("", Read(fs, "lied"));
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Unsynced_writes_of_successive_processes_are_lost_in_a_power_loss()
     {
         using var fs = new FaultFs();
@@ -101,7 +101,7 @@ public sealed class FaultFsTests
         Assert.Equal("first", Read(fs, "log"));
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Store_survives_a_power_loss_with_the_rows_that_were_synced()
     {
         using var fs = new FaultFs();
@@ -115,7 +115,7 @@ public sealed class FaultFsTests
         Assert.Null(snapshot.Get(ColumnFamily.Default, "c"u8));
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Writes_syncs_and_creations_fail_on_the_configured_files()
     {
         using var fs = new FaultFs();
@@ -130,7 +130,7 @@ public sealed class FaultFsTests
         Assert.Equal(["eio write written", "enospc create created", "eio sync synced.tmp"], fs.Events);
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Stalled_operation_continues_when_the_fault_is_lifted()
     {
         using var fs = new FaultFs();
@@ -143,7 +143,7 @@ public sealed class FaultFsTests
         await KillAsync(probe);
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Delayed_operation_continues_after_its_delay()
     {
         using var fs = new FaultFs();
@@ -154,7 +154,7 @@ public sealed class FaultFsTests
         Assert.Equal(["stall sync log"], fs.Events);
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Writes_fail_only_beyond_the_quota()
     {
         using var fs = new FaultFs();
@@ -173,7 +173,7 @@ public sealed class FaultFsTests
     /// This test kills RocksDB while it begins a new log or writes its MANIFEST, which <see cref="CrashTests"/> seldom
     /// does. The moment of a kill can't be repeated, so the test has no seed.
     /// </summary>
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Data_engine_keeps_synced_writes_and_leaves_no_gap_whenever_the_power_fails()
     {
         using var fs = new FaultFs();

@@ -5,7 +5,6 @@ using TiKvActors.Regions.Space;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Stores;
-using Xunit.Abstractions;
 using static TiKvActors.Faults.Disks.IngestionSteps;
 
 namespace TiKvActors.Faults.Disks;
@@ -14,7 +13,7 @@ namespace TiKvActors.Faults.Disks;
 [Trait("Tier", "Full")]
 public sealed class IngestionTests(ITestOutputHelper output)
 {
-    [GccTheory]
+    [Theory, NeedsGcc]
     [InlineData(false, "lost")]
     [InlineData(true, "torn")]
     public Task Import_is_completed_and_counted_once_after_a_power_loss(bool keepNames, string tails) =>
@@ -37,7 +36,7 @@ public sealed class IngestionTests(ITestOutputHelper output)
                 Assert.Equal(4, MaxRowsBySizeScan(data));
         });
 
-    [GccTheory]
+    [Theory, NeedsGcc]
     [InlineData(false, "lost")]
     [InlineData(true, "torn")]
     public Task Snapshot_replaces_rows_MVCC_stats_and_size_scan_together_after_a_power_loss(

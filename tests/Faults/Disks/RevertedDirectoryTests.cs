@@ -1,6 +1,5 @@
 using TiKvActors.Backup;
 using TiKvActors.Client;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Disks;
 
@@ -10,15 +9,15 @@ public sealed class RevertedDirectoryTests(ITestOutputHelper print) : IAsyncLife
 {
     private readonly LoneNode _node = new(print);
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await _node.Cluster.StartAsync(0);
         await _node.CommitAsync(("alice", "100"), ("bob", "0"), ("carol", "0"));
     }
 
-    public async Task DisposeAsync() => await _node.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _node.DisposeAsync();
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Each_history_has_a_log_of_its_own()
     {
         await _node.Cluster.RunAsync("backup", "log", "start", _node.Backups);
@@ -37,7 +36,7 @@ public sealed class RevertedDirectoryTests(ITestOutputHelper print) : IAsyncLife
         await _node.Cluster.RunAsync("backup", "verify", _node.Backups);
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Backups_of_the_lost_history_are_neither_resumed_nor_the_base_of_a_log()
     {
         await _node.Cluster.RunAsync("backup", "log", "start", _node.Backups);
@@ -57,7 +56,7 @@ public sealed class RevertedDirectoryTests(ITestOutputHelper print) : IAsyncLife
         Assert.Equal(("0/0/100", "0/0/100"), (fromLog, await _node.RestoreAsync("unfinished")));
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Drill_with_a_copy_expires_nothing_until_the_operator_has_chosen_a_history()
     {
         await _node.Cluster.RunAsync("backup", "log", "start", _node.Backups);
@@ -93,7 +92,7 @@ public sealed class RevertedDirectoryTests(ITestOutputHelper print) : IAsyncLife
         Assert.DoesNotContain(original, Names());
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Log_that_two_histories_have_continued_restores_each_one_alone()
     {
         await _node.Cluster.RunAsync("backup", "log", "start", _node.Backups);
@@ -129,7 +128,7 @@ public sealed class RevertedDirectoryTests(ITestOutputHelper print) : IAsyncLife
         }
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Missing_backup_is_not_the_last_good_one()
     {
         await AddScheduleAsync();
@@ -143,7 +142,7 @@ public sealed class RevertedDirectoryTests(ITestOutputHelper print) : IAsyncLife
         Assert.Equal(older, (await client.Admin.BackupSchedules.GetAsync("yearly"))!.LastGood!.Name);
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Watch_continues_only_if_the_cluster_has_what_it_has_delivered()
     {
         await using var client = await _node.ConnectAsync();

@@ -17,7 +17,7 @@ public sealed class SharedMountTests : IDisposable
 
     public void Dispose() => _root.Dispose();
 
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Command_without_locks_starts_no_second_node_beside_a_live_one()
     {
         await using var server = Server(environment: null);
@@ -32,7 +32,7 @@ public sealed class SharedMountTests : IDisposable
         Assert.False(File.Exists(OwnerMark.FileOf(Data)));
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     [Trait("Tier", "Full")]
     public async Task Server_without_locks_refuses_a_live_directory_and_opens_it_after_a_crash()
     {
@@ -50,7 +50,7 @@ public sealed class SharedMountTests : IDisposable
         await third.ReadyAsync();
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     [Trait("Tier", "Full")]
     public async Task Paused_node_stops_when_it_finds_its_directory_taken_and_nothing_acknowledged_is_lost()
     {
@@ -76,7 +76,7 @@ public sealed class SharedMountTests : IDisposable
         Assert.Equal("oak\n", (await Programs.RunTkvAsync(0, "raw", "get", "tree", "--data", Data)).Output);
     }
 
-    [GccFact]
+    [Fact, NeedsGcc]
     [Trait("Tier", "Full")]
     public async Task Mount_that_refuses_chmod_works_unless_every_user_can_enter_it()
     {

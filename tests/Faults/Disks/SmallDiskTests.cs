@@ -2,7 +2,6 @@ using TiKvActors.Backup;
 using TiKvActors.Client;
 using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Disks;
 
@@ -19,7 +18,7 @@ public sealed class SmallDiskTests(ITestOutputHelper print) : IAsyncLifetime
 
     private long FreeBytes => new DriveInfo(_disk.Path).AvailableFreeSpace;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await File.WriteAllTextAsync(
             _root.File("small.conf"),
@@ -54,7 +53,7 @@ public sealed class SmallDiskTests(ITestOutputHelper print) : IAsyncLifetime
         );
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _client.DisposeAsync();
         await _cluster.DisposeAsync();
@@ -62,7 +61,7 @@ public sealed class SmallDiskTests(ITestOutputHelper print) : IAsyncLifetime
         _root.Dispose();
     }
 
-    [TmpfsTheory]
+    [Theory]
     [InlineData(true)]
     [InlineData(false)]
     public async Task Follower_keeps_its_reserve_and_catches_up_after_the_rows_are_deleted(bool isBulkLoad)
@@ -87,7 +86,7 @@ public sealed class SmallDiskTests(ITestOutputHelper print) : IAsyncLifetime
         Assert.DoesNotMatch("No space left|TKA103|TKA213", _cluster[2].Output);
     }
 
-    [TmpfsFact]
+    [Fact]
     public async Task Follower_catches_up_after_another_program_has_filled_and_freed_its_disk()
     {
         var ballast = Path.Combine(_disk.Path, "ballast");

@@ -17,7 +17,7 @@ public sealed class AddressTests : IDisposable
 
     public void Dispose() => _directory.Dispose();
 
-    [NetworkFact]
+    [Fact, NeedsNetwork]
     public async Task Cluster_with_TLS_works_with_IPv6_addresses_however_they_are_written()
     {
         var authority = CertificateAuthority.Create("Cluster");
@@ -51,7 +51,7 @@ public sealed class AddressTests : IDisposable
     /// <summary>
     /// The PD node's name first doesn't exist, then has another machine's address, and then only an IPv6 address.
     /// </summary>
-    [NetworkFact]
+    [Fact, NeedsNetwork]
     public async Task Nodes_wait_for_their_names_and_use_names_with_only_IPv6_addresses()
     {
         await WriteHostsAsync("::1 store.tkv.test");
@@ -74,7 +74,7 @@ public sealed class AddressTests : IDisposable
     /// <summary>
     /// A name that doesn't resolve can't be reached from other machines, but that must not count once it does.
     /// </summary>
-    [NetworkFact]
+    [Fact, NeedsNetwork]
     public async Task Port_whose_name_resolves_late_still_needs_TLS()
     {
         await using var network = new TapNetwork(0);

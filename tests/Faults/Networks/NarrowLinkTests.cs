@@ -6,14 +6,13 @@ using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Stress.Networks;
-using Xunit.Abstractions;
 using Way = TiKvActors.Stress.Networks.TapNetwork.Way;
 
 namespace TiKvActors.Faults.Networks;
 
 /// <summary>Overloads links of 20 Mbit/s with writes to one region, while small writes go to another.</summary>
 [Trait("Tier", "Full")]
-public sealed class NarrowLinkTests(ITestOutputHelper print) : IAsyncLifetime
+public sealed class NarrowLinkTests(ITestOutputHelper print) : IAsyncDisposable
 {
     private const int Megabits = 20;
     private const int LargeBytes = 6_000_000;
@@ -23,8 +22,6 @@ public sealed class NarrowLinkTests(ITestOutputHelper print) : IAsyncLifetime
     private readonly TapNetwork _network = new(3);
     private ServerCluster _cluster = null!;
     private TikvClient _client = null!;
-
-    public Task InitializeAsync() => Task.CompletedTask;
 
     /// <summary>Starts a node in each of three sites. Node 0 leads both regions, which thus share its links.</summary>
     private async Task StartAsync()
@@ -53,7 +50,7 @@ public sealed class NarrowLinkTests(ITestOutputHelper print) : IAsyncLifetime
         }
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _network.Heal();
         if (_client is not null)
@@ -62,7 +59,7 @@ public sealed class NarrowLinkTests(ITestOutputHelper print) : IAsyncLifetime
         await _network.DisposeAsync();
     }
 
-    [NetworkFact]
+    [Fact, NeedsNetwork]
     public async Task Large_put_succeeds_without_an_election()
     {
         await StartAsync();
@@ -97,7 +94,7 @@ public sealed class NarrowLinkTests(ITestOutputHelper print) : IAsyncLifetime
         await OverloadAsync("shared uplinks", () => PutAsync(1, LargeBytes));
     }
 
-    [NetworkFact]
+    [Fact, NeedsNetwork]
     public async Task Burst_between_sites_leaves_no_write_undetermined()
     {
         var distant = new Way(Delay: TimeSpan.FromMilliseconds(20), Megabits: Megabits);

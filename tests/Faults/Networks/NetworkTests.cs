@@ -6,7 +6,6 @@ using TiKvActors.Client;
 using TiKvActors.Hosting;
 using TiKvActors.Node.Lifecycle;
 using TiKvActors.Stress.Networks;
-using Xunit.Abstractions;
 using Way = TiKvActors.Stress.Networks.TapNetwork.Way;
 
 namespace TiKvActors.Faults.Networks;
@@ -21,7 +20,7 @@ public class NetworkTests(ITestOutputHelper print)
     /// <summary>The time within which everything must work again after a fault has ended.</summary>
     private static readonly TimeSpan _recovery = TimeSpan.FromSeconds(30);
 
-    [NetworkFact]
+    [Fact, NeedsNetwork]
     public async Task PD_that_is_cut_off_stops_serving_and_the_majority_continues()
     {
         await using var network = new TapNetwork(3);
@@ -57,7 +56,7 @@ public class NetworkTests(ITestOutputHelper print)
         await load.EndAsync();
     }
 
-    [NetworkFact]
+    [Fact, NeedsNetwork]
     public async Task PD_serves_across_a_cut_link_and_no_node_is_downed()
     {
         await using var network = new TapNetwork(3);
@@ -96,7 +95,7 @@ public class NetworkTests(ITestOutputHelper print)
             Assert.DoesNotContain("the actor system starts again", cluster[node].Output, StringComparison.Ordinal);
     }
 
-    [NetworkFact]
+    [Fact, NeedsNetwork]
     public async Task Cluster_recovers_from_one_way_cuts_packet_loss_and_delays_without_losing_data()
     {
         await using var network = new TapNetwork(3);
@@ -146,19 +145,19 @@ public class NetworkTests(ITestOutputHelper print)
     /// Node 2 downs node 1 while it still has a majority, and then node 3, because it has the lower address of the two.
     /// The others down node 2. Each side has then quarantined the other.
     /// </summary>
-    [NetworkFact]
+    [Fact, NeedsNetwork]
     public Task Node_that_loses_the_others_one_after_the_other_returns_when_the_network_does() =>
         CutInTurnAsync([(2, 1), (1, 2)], [(2, 3), (3, 2)]);
 
-    [NetworkFact]
+    [Fact, NeedsNetwork]
     public Task Node_that_stops_hearing_the_others_one_after_the_other_returns_when_the_network_does() =>
         CutInTurnAsync([(3, 1)], [(2, 1)]);
 
-    [NetworkFact]
+    [Fact, NeedsNetwork]
     public Task Nodes_that_all_lose_each_other_by_one_way_cuts_form_one_cluster_again() =>
         CutInTurnAsync([(1, 2)], [(2, 3)], [(3, 1)]);
 
-    [NetworkFact]
+    [Fact, NeedsNetwork]
     public async Task Nodes_that_first_start_during_a_partition_form_one_cluster()
     {
         await using var network = new TapNetwork(3);
@@ -185,7 +184,7 @@ public class NetworkTests(ITestOutputHelper print)
         );
     }
 
-    [NetworkFact]
+    [Fact, NeedsNetwork]
     public async Task Region_is_available_on_the_side_of_its_majority_even_if_that_side_loses_the_cluster()
     {
         await using var network = new TapNetwork(5);
@@ -233,7 +232,7 @@ public class NetworkTests(ITestOutputHelper print)
     /// <summary>
     /// The client must reset the connection. After a normal close, the operating system would still send the put.
     /// </summary>
-    [NetworkFact]
+    [Fact, NeedsNetwork]
     public async Task Put_on_an_abandoned_connection_does_not_arrive_when_the_network_is_back()
     {
         await using var network = new TapNetwork(1);
@@ -287,7 +286,7 @@ public class NetworkTests(ITestOutputHelper print)
     /// The cluster removes no node, whether the nodes suspect the client or the client suspects them. The client
     /// recovers on its own.
     /// </summary>
-    [NetworkFact]
+    [Fact, NeedsNetwork]
     public async Task Client_that_is_cut_off_or_flaps_causes_no_node_to_be_removed()
     {
         await using var network = new TapNetwork(3);

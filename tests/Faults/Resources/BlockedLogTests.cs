@@ -1,11 +1,9 @@
-using Xunit.Abstractions;
-
 namespace TiKvActors.Faults.Resources;
 
 [Trait("Tier", "Full")]
 public sealed class BlockedLogTests(ITestOutputHelper print)
 {
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Node_whose_output_is_never_read_starts_rejoins_after_a_pause_and_exits()
     {
         using var folder = new TemporaryDirectory();

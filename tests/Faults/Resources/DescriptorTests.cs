@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using TiKvActors.Client;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Resources;
 
@@ -18,7 +17,7 @@ public sealed class DescriptorTests(ITestOutputHelper print)
 
     private static readonly byte[] _value = new byte[100_000];
 
-    [ProgramFact("prlimit")]
+    [Fact, NeedsProgram("prlimit")]
     public async Task Idle_connections_on_any_port_leave_the_engines_their_descriptors()
     {
         await using var server = new ServerCluster(1, print) { Settings = "--api v1", HasManagement = true };
@@ -62,7 +61,7 @@ public sealed class DescriptorTests(ITestOutputHelper print)
     }
 
     /// <summary>Lowering the limit has the effect of an application that opens too many files itself.</summary>
-    [ProgramFact("prlimit")]
+    [Fact, NeedsProgram("prlimit")]
     public async Task Node_without_descriptors_is_not_ready_says_why_and_recovers_or_ends()
     {
         await using var server = new ServerCluster(1, print) { Settings = "--api v1", HasManagement = true };
@@ -96,7 +95,7 @@ public sealed class DescriptorTests(ITestOutputHelper print)
         await WriteAsync(later);
     }
 
-    [ProgramFact("prlimit")]
+    [Fact, NeedsProgram("prlimit")]
     public async Task Node_refuses_to_start_with_a_limit_that_is_too_low()
     {
         await using var server = new ServerCluster(1, print) { Settings = "--api v1", HasManagement = true };

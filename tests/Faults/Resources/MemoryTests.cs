@@ -4,7 +4,6 @@ using Grpc.Core;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.Tikvpb;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Resources;
 

@@ -4,7 +4,6 @@ using TiKvActors.Backup;
 using TiKvActors.Client;
 using TiKvActors.Protocol.Etcdserverpb;
 using TiKvActors.Stress.Check;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Upgrades;
 

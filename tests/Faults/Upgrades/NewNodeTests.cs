@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Sockets;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Upgrades;
 
@@ -10,7 +9,7 @@ namespace TiKvActors.Faults.Upgrades;
 [Trait("Tier", "Full")]
 public sealed class NewNodeTests(ITestOutputHelper print)
 {
-    [GccFact]
+    [Fact, NeedsGcc]
     public async Task Empty_node_with_a_slow_disk_is_degraded_and_gets_no_replicas_until_it_recovers()
     {
         using var fs = new FaultFs();

@@ -1,4 +1,3 @@
-using Xunit.Abstractions;
 using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 
 namespace TiKvActors.Faults.Upgrades;

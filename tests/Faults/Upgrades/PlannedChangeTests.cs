@@ -1,5 +1,4 @@
 using TiKvActors.Protocol;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Upgrades;
 

@@ -4,7 +4,6 @@ using Google.Protobuf;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Sst;
 using TiKvActors.Storage.Stores;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Upgrades;
 

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Net;
 using TiKvActors.Client;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Upgrades;
 

@@ -6,7 +6,6 @@ using TiKvActors.Client;
 using TiKvActors.Hosting;
 using TiKvActors.Protocol;
 using TiKvActors.Storage;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Upgrades;
 
@@ -28,9 +27,9 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
     /// <summary>The release of the node that is launched next; null for this one.</summary>
     private ProgramVersion? _release;
 
-    public Task InitializeAsync() => File.WriteAllTextAsync(_root.File("next.conf"), Greetings.Hocon);
+    public async ValueTask InitializeAsync() => await File.WriteAllTextAsync(_root.File("next.conf"), Greetings.Hocon);
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _cluster.DisposeAsync();
         _application.Dispose();

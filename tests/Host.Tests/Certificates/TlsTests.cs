@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using Akka.Actor;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Host.Tests.Certificates;
 

@@ -10,7 +10,7 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Tests.Commands;
 
 /// <summary>Commands as a user types them, against one playground.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public class CommandLineTests(SharedPlayground cluster)
 {
     [Fact]

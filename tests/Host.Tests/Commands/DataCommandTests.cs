@@ -1,7 +1,7 @@
 namespace TiKvActors.Host.Tests.Commands;
 
 /// <summary>A user's file goes in, is found, and comes out again.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class DataCommandTests(SharedPlayground cluster) : IDisposable
 {
     private readonly TemporaryDirectory _directory = new();

@@ -3,7 +3,7 @@ using TiKvActors.Host.Commands;
 
 namespace TiKvActors.Host.Tests.Commands;
 
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class InterruptionTests(SharedPlayground cluster)
 {
     [Theory]

@@ -6,7 +6,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Host.Tests.Commands;
 
 /// <summary>Tests what the nodes of a playground report about themselves, and <c>tkv ctl log-level</c>.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class NodeReportTests(SharedPlayground playground)
 {
     [Fact]

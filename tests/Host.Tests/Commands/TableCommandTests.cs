@@ -3,7 +3,7 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Host.Tests.Commands;
 
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class TableCommandTests(SharedPlayground cluster) : IDisposable
 {
     private readonly TemporaryDirectory _directory = new();

@@ -1,7 +1,6 @@
 using System.Text.Json;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Host.Tests.Server;
 

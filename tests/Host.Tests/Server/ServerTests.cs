@@ -3,7 +3,6 @@ using System.Text.Json;
 using TiKvActors.Client;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Storage.Stores;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Host.Tests.Server;
 

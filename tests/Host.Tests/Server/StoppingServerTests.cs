@@ -2,7 +2,6 @@ using Grpc.Core;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.Tikvpb;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Host.Tests.Server;
 

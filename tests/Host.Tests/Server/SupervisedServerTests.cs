@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.Net;
 using TiKvActors.Host.Commands;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Host.Tests.Server;
 

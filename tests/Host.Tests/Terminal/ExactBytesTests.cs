@@ -6,7 +6,7 @@ namespace TiKvActors.Host.Tests.Terminal;
 /// Checks that bytes pass between a shell and a cluster unchanged, or are refused, whatever the locale is. <c>tkv</c>
 /// runs as a separate process, because .NET decodes arguments, standard input and output before the program sees them.
 /// </summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public class ExactBytesTests(SharedPlayground cluster)
 {
     private const string Latin1 = "LC_ALL=en_US.ISO-8859-1";

@@ -28,13 +28,13 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
 
     private string Address => $"127.0.0.1:{2551 + _application.PortOffset}";
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         Trust(_root);
         _first = await StartAsync(Issue(_root.Intermediate("Old"), "first"), _application.Place);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         foreach (var host in _hosts)
         {
@@ -119,7 +119,7 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
         await client.Raw.PutAsync("key", "value");
 
         await Eventually.NotNullAsync(
-            () => Record.ExceptionAsync(() => client.Raw.GetAsync("key")),
+            async () => await Record.ExceptionAsync(() => client.Raw.GetAsync("key")),
             "the connection ends"
         );
 

@@ -86,7 +86,7 @@ public sealed class ManagementEndpointTests(ManagementEndpointTests.Shop shop)
 
         public int RemotingPort => Ports.Management + _application.PortOffset;
 
-        public async Task InitializeAsync()
+        public async ValueTask InitializeAsync()
         {
             var builder = WebApplication.CreateSlimBuilder();
             builder.Logging.ClearProviders();
@@ -148,7 +148,7 @@ public sealed class ManagementEndpointTests(ManagementEndpointTests.Shop shop)
             return _http.SendAsync(request);
         }
 
-        public async Task DisposeAsync()
+        public async ValueTask DisposeAsync()
         {
             _http.Dispose();
             await _app.StopAsync();

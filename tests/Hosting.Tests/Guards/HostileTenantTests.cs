@@ -6,7 +6,6 @@ using TiKvActors.Cluster.Access;
 using TiKvActors.Hosting.Tests.Services;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
-using Xunit.Abstractions;
 using static TiKvActors.Hosting.Tests.Guards.SecuredCluster;
 
 namespace TiKvActors.Hosting.Tests.Guards;
@@ -22,7 +21,7 @@ public sealed class HostileTenantTests(ITestOutputHelper print) : IAsyncLifetime
     private SecuredCluster _cluster = null!;
     private TikvClient _victim = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         var container = new Dictionary<string, string>
         {
@@ -35,7 +34,7 @@ public sealed class HostileTenantTests(ITestOutputHelper print) : IAsyncLifetime
         await WorkBesideAsync("warm-up", Task.Delay(_attackTime));
     }
 
-    public Task DisposeAsync() => _cluster.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _cluster.DisposeAsync();
 
     [Fact]
     public async Task Tenant_has_no_failed_call_beside_the_worst_requests_of_another()

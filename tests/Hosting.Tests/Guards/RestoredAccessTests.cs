@@ -22,7 +22,7 @@ public sealed class SecuredBackups : IAsyncLifetime
 
     public ulong Tuesday { get; private set; }
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await using var source = await SecuredCluster.StartAsync("--stores 1");
         var admin = source.Admin.Admin;
@@ -51,10 +51,10 @@ public sealed class SecuredBackups : IAsyncLifetime
         await source.RunAsync("admin", 0, $"restore {Location} monday --keyspace shop");
     }
 
-    public Task DisposeAsync()
+    public ValueTask DisposeAsync()
     {
         _folder.Dispose();
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 }
 

@@ -14,7 +14,7 @@ namespace TiKvActors.Hosting.Tests.Guards;
 /// A playground with access control. The users shop and blog may write to the keyspaces of their names, reader may read
 /// shop, monitor and admin have the grants of their names, and all others have none.
 /// </summary>
-public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
+public sealed class SecuredCluster : IAsyncLifetime
 {
     private readonly TemporaryDirectory _directory = new();
     private readonly List<TikvClient> _clients = [];
@@ -48,7 +48,7 @@ public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
         return cluster;
     }
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await StartPlaygroundAsync();
         Client("admin");
@@ -132,7 +132,7 @@ public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
         return output.ToString();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         foreach (var client in _clients)
             await client.DisposeAsync();
@@ -140,8 +140,6 @@ public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
         await Playground.DisposeAsync();
         _directory.Dispose();
     }
-
-    ValueTask IAsyncDisposable.DisposeAsync() => new(DisposeAsync());
 
     private async Task StartPlaygroundAsync() =>
         Playground = await PlaygroundProcess.StartAsync(

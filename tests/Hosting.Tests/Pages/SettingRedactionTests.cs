@@ -1,6 +1,6 @@
 namespace TiKvActors.Hosting.Tests.Pages;
 
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class SettingRedactionTests(SharedPlayground cluster)
 {
     [Theory]

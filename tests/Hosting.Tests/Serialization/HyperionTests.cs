@@ -247,14 +247,12 @@ public sealed class HyperionTests(HyperionTests.Node node) : IClassFixture<Hyper
     private object Read(byte[] bytes, string manifest = "H") =>
         _system.Serialization.Deserialize(bytes, TikvHyperion.SerializerId, manifest);
 
-    public sealed class Node : IAsyncLifetime
+    public sealed class Node : IAsyncDisposable
     {
         public ActorSystem System { get; } =
             ActorSystem.Create("hyperion", BootstrapSetup.Create().WithConfig(Remote("")).And(_allowed));
 
-        public Task InitializeAsync() => Task.CompletedTask;
-
-        public Task DisposeAsync() => System.Terminate();
+        public async ValueTask DisposeAsync() => await System.Terminate();
     }
 
     public delegate void Callback();

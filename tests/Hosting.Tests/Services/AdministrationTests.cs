@@ -159,7 +159,7 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
 
         public IHost Member { get; private set; } = null!;
 
-        public async Task InitializeAsync()
+        public async ValueTask InitializeAsync()
         {
             Node = Application(
                 new TikvNodeOptions
@@ -184,7 +184,7 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
             }
         }
 
-        public async Task DisposeAsync()
+        public async ValueTask DisposeAsync()
         {
             foreach (var application in new[] { Member, Node })
             {

@@ -11,7 +11,7 @@ namespace TiKvActors.Hosting.Tests.Services;
 /// <summary>
 /// Tests that clients use the addresses that nodes advertise, even if the nodes listen on other ports.
 /// </summary>
-public sealed class AdvertisedAddressTests : IAsyncLifetime
+public sealed class AdvertisedAddressTests : IAsyncDisposable
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
     private static readonly byte[] _key = "key"u8.ToArray();
@@ -21,9 +21,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
     private readonly ConcurrentDictionary<int, TikvNode> _nodes = [];
     private readonly List<StoreTcpProxy> _relays = [];
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await Task.WhenAll(_nodes.Values.Select(n => n.StopAsync(transfersLeaders: false)));
         foreach (var relay in _relays)

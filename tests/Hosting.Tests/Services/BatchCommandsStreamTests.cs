@@ -14,16 +14,14 @@ namespace TiKvActors.Hosting.Tests.Services;
 /// Tests how many responses a <c>BatchCommands</c> stream buffers for a client that doesn't read them, and how the
 /// stream ends when its store stops.
 /// </summary>
-public sealed class BatchCommandsStreamTests : IAsyncLifetime
+public sealed class BatchCommandsStreamTests : IAsyncDisposable
 {
     private const int ValueBytes = 1 << 20;
 
     private readonly ActorSystem _system = ActorSystem.Create("streams");
     private readonly ResponseQuota _memory = new(long.MaxValue);
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public Task DisposeAsync() => _system.Terminate();
+    public async ValueTask DisposeAsync() => await _system.Terminate();
 
     [Fact]
     public async Task Unread_responses_keep_their_memory_and_none_is_lost()

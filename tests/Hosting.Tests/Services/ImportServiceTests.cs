@@ -11,7 +11,7 @@ using TikvRpc = TiKvActors.Protocol.Tikvpb.Tikv;
 namespace TiKvActors.Hosting.Tests.Services;
 
 /// <summary>Makes the calls with which TiDB builds an index, in its own keyspace for each test.</summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class ImportServiceTests(SharedPlayground cluster) : RowTestBase, IAsyncLifetime
 {
     private readonly Dictionary<ulong, GrpcChannel> _channels = [];
@@ -21,7 +21,7 @@ public sealed class ImportServiceTests(SharedPlayground cluster) : RowTestBase, 
 
     private ImportSST.ImportSSTClient Leader => new(_channels[_leader.Peer.StoreId]);
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         (var name, _client) = await cluster.CreateKeyspaceAsync();
         await CommitAsync(_client, ("a", "0"));
@@ -37,11 +37,11 @@ public sealed class ImportServiceTests(SharedPlayground cluster) : RowTestBase, 
         );
     }
 
-    public Task DisposeAsync()
+    public ValueTask DisposeAsync()
     {
         foreach (var channel in _channels.Values)
             channel.Dispose();
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 
     [Fact]

@@ -7,7 +7,6 @@ using TiKvActors.Hosting.Tests.Guards;
 using TiKvActors.Node.Grpc.Admission;
 using TiKvActors.Protocol.Serialization;
 using TiKvActors.Protocol.Tikvpb;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Hosting.Tests.Services;
 

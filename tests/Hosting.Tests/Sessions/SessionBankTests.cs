@@ -5,7 +5,6 @@ using Google.Protobuf;
 using TiKvActors.Actors.Serialization;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
-using Xunit.Abstractions;
 using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 
 namespace TiKvActors.Hosting.Tests.Sessions;

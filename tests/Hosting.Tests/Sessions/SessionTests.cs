@@ -10,7 +10,6 @@ using TiKvActors.Node.Lifecycle;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
-using Xunit.Abstractions;
 using AkkaCluster = Akka.Cluster.Cluster;
 using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 
@@ -46,14 +45,14 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
 
     private TikvClient _tikv = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await _cluster.StartAsync(0, 1, 2);
         await _cluster.AreMembersAsync(0, 1, 2);
         _tikv = await TikvClient.ConnectAsync(_cluster.Endpoints);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _tikv.DisposeAsync();
         await _stranger.Terminate();

@@ -12,7 +12,7 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Hosting.Tests.Sharding;
 
 /// <summary>Tests the allocation strategy with a simulated PD and simulated cluster members.</summary>
-public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
+public sealed class RegionLeaderAllocationStrategyTests : IAsyncDisposable
 {
     private static readonly RangeShardIds _shards = new(4);
 
@@ -28,9 +28,7 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
     };
     private IReadOnlyList<ClusterMemberInfo> _members = [Member(1), Member(2), Member(3)];
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public Task DisposeAsync() => _system.Terminate();
+    public async ValueTask DisposeAsync() => await _system.Terminate();
 
     [Fact]
     public async Task Shard_is_allocated_to_the_node_that_leads_its_range()

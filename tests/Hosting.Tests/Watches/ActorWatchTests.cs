@@ -6,7 +6,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Hosting.Tests.Watches;
 
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class ActorWatchTests(SharedPlayground cluster)
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(1);

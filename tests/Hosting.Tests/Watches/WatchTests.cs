@@ -13,7 +13,7 @@ using KeyRange = TiKvActors.Client.KeyRange;
 
 namespace TiKvActors.Hosting.Tests.Watches;
 
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
 {
     [Fact]

@@ -1,14 +1,13 @@
 using System.Diagnostics;
 using System.Net;
 using TiKvActors.Client;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Repository.Tests.Conduit;
 
 /// <summary>Takes two instances of Conduit through its <see cref="Releases"/>, while people use them.</summary>
 [Trait("Tier", "Full")]
 [Collection(nameof(PackageTests))]
-public sealed class RollingDeploymentTests : IAsyncLifetime
+public sealed class RollingDeploymentTests : IAsyncDisposable
 {
     /// <summary>The rounds that each author and visitor completes after each step of a deployment.</summary>
     private const int RoundsPerStep = 3;
@@ -34,9 +33,7 @@ public sealed class RollingDeploymentTests : IAsyncLifetime
 
     private ITransactionClient Transactions => _cluster.Client.Transactions;
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _stop.CancelAsync();
         foreach (var instance in _started)

@@ -1,12 +1,11 @@
 using System.Text.Json.Nodes;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Repository.Tests.Deployment;
 
 [Trait("Tier", "Full")]
 public sealed class ComposeTests(ITestOutputHelper print)
 {
-    [ContainerFact("docker-compose")]
+    [Fact, NeedsProgram("docker-compose"), NeedsNetwork]
     public async Task Services_become_healthy_and_store_a_key()
     {
         var file = await Programs.RunAsync(

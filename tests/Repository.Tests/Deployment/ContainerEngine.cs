@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using TiKvActors.Stress.Networks;
-using Xunit.Abstractions;
 using Way = TiKvActors.Stress.Networks.TapNetwork.Way;
 
 namespace TiKvActors.Repository.Tests.Deployment;

@@ -12,7 +12,7 @@ namespace TiKvActors.Repository.Tests.Deployment;
 [Trait("Tier", "Full")]
 public sealed class DeploymentFileTests
 {
-    [ProgramFact("helm")]
+    [Fact, NeedsProgram("helm")]
     public async Task Chart_passes_the_linter_with_every_value_set()
     {
         string[] values =
@@ -57,7 +57,7 @@ public sealed class DeploymentFileTests
         );
     }
 
-    [ProgramFact("helm")]
+    [Fact, NeedsProgram("helm")]
     public async Task Chart_refuses_values_that_cannot_work()
     {
         (string Values, string Error)[] cases =
@@ -79,7 +79,7 @@ public sealed class DeploymentFileTests
         }
     }
 
-    [ProgramFact("helm")]
+    [Fact, NeedsProgram("helm")]
     public async Task Chart_refuses_to_leave_out_pods_with_volumes_unless_they_were_removed()
     {
         using var cache = new TemporaryDirectory();
@@ -160,7 +160,7 @@ public sealed class DeploymentFileTests
             };
     }
 
-    [ProgramFact("helm")]
+    [Fact, NeedsProgram("helm")]
     public async Task Chart_selects_its_own_pods_and_gives_them_no_privileges()
     {
         var objects = await HelmRelease.RenderAsync("tls.secretName=s");
@@ -182,7 +182,7 @@ public sealed class DeploymentFileTests
         Assert.Equal(("Parallel", "false"), (set.Text("spec/podManagementPolicy"), pod.Text("enableServiceLinks")));
     }
 
-    [ProgramFact("systemd-analyze")]
+    [Fact, NeedsProgram("systemd-analyze")]
     public async Task Unit_for_systemd_passes_the_linter()
     {
         using var directory = new TemporaryDirectory();
@@ -197,7 +197,7 @@ public sealed class DeploymentFileTests
         Assert.Equal(0, exitCode);
     }
 
-    [ProgramFact("actionlint")]
+    [Fact, NeedsProgram("actionlint")]
     public Task Workflows_pass_the_linter() =>
         Programs.RunAsync(["actionlint", .. Directory.GetFiles(Path.Combine(Checkout.Root, ".github", "workflows"))]);
 

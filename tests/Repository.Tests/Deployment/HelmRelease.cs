@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Repository.Tests.Deployment;
 

@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Repository.Tests.Deployment;
 
@@ -9,7 +8,7 @@ namespace TiKvActors.Repository.Tests.Deployment;
 [Trait("Tier", "Full")]
 public sealed class KubernetesTests(ITestOutputHelper print)
 {
-    [ContainerFact("helm")]
+    [Fact, NeedsProgram("helm"), NeedsNetwork]
     public async Task Cluster_grows_from_three_pods_to_five_and_shrinks_again()
     {
         await using var release = new HelmRelease(print) { Zones = ["a", "a", "b", "c", "d"] };
@@ -43,7 +42,7 @@ public sealed class KubernetesTests(ITestOutputHelper print)
         await application.EndAsync();
     }
 
-    [ContainerFact("helm")]
+    [Fact, NeedsProgram("helm"), NeedsNetwork]
     public async Task Rolling_restart_gives_every_pod_a_new_address_and_fails_no_write()
     {
         await using var release = new HelmRelease(print) { Zones = ["a", "b", "c"] };
@@ -60,7 +59,7 @@ public sealed class KubernetesTests(ITestOutputHelper print)
         await application.EndAsync();
     }
 
-    [ContainerFact("helm")]
+    [Fact, NeedsProgram("helm"), NeedsNetwork]
     public async Task Wrong_setting_does_not_reach_pods_that_the_rollout_has_not_replaced()
     {
         await using var release = new HelmRelease(print);
@@ -73,7 +72,7 @@ public sealed class KubernetesTests(ITestOutputHelper print)
     }
 
     /// <summary>All pods have the same certificate, so TLS doesn't notice that a name leads to the wrong pod.</summary>
-    [ContainerFact("helm")]
+    [Fact, NeedsProgram("helm"), NeedsNetwork]
     public async Task Pod_returns_after_its_name_has_led_to_another_pod()
     {
         await using var release = new HelmRelease(print);
@@ -92,7 +91,7 @@ public sealed class KubernetesTests(ITestOutputHelper print)
         await application.EndAsync();
     }
 
-    [ContainerFact("helm")]
+    [Fact, NeedsProgram("helm"), NeedsNetwork]
     public async Task Deleted_pod_serves_until_it_is_safe_to_stop_but_not_forever()
     {
         await using var release = new HelmRelease(print);
@@ -128,7 +127,7 @@ public sealed class KubernetesTests(ITestOutputHelper print)
         Assert.Equal("value", await release.ExecAsync(1, "tkv txn get key00000"));
     }
 
-    [ContainerFact("helm")]
+    [Fact, NeedsProgram("helm"), NeedsNetwork]
     public async Task Pod_that_lost_its_volume_replaces_its_store_and_member_by_itself()
     {
         await using var release = new HelmRelease(print) { Zones = ["a", "b", "c"] };

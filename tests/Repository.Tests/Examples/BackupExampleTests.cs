@@ -14,13 +14,13 @@ public sealed class BackupExampleTests : IAsyncLifetime
     private readonly Shell _shell = new();
     private PlaygroundProcess _cluster = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _cluster = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
         await _shell.RunAsync($"export TKV_ENDPOINT={_cluster.Endpoint}");
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _cluster.DisposeAsync();
         _shell.Dispose();

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using TiKvActors.Client;
 using TiKvActors.Client.Locks;
-using Xunit.Abstractions;
 
 namespace TiKvActors.Repository.Tests.Examples;
 
@@ -9,8 +8,8 @@ namespace TiKvActors.Repository.Tests.Examples;
 /// Runs the recipes of the docs with 64 callers on two clients and one hot item. No call may fail. Each recipe adds 1
 /// to something, which must not be lost.
 /// </summary>
-[Collection(nameof(SharedPlayground))]
-public sealed class ContentionTests(SharedPlayground cluster, ITestOutputHelper output) : IAsyncLifetime
+[Collection<SharedPlayground>]
+public sealed class ContentionTests(SharedPlayground cluster, ITestOutputHelper output) : IAsyncDisposable
 {
     private const int Callers = 64;
 
@@ -66,9 +65,7 @@ public sealed class ContentionTests(SharedPlayground cluster, ITestOutputHelper 
 
     private Guid ItemId => _item.Get<Guid>(1);
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _clients[0].Transactions.RunAsync(transaction => transaction.DeletePrefixAsync((TikvBytes)_item));
         foreach (var client in _clients)

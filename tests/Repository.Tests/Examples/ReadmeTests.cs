@@ -9,7 +9,7 @@ namespace TiKvActors.Repository.Tests.Examples;
 /// <summary>
 /// Runs the code of the README and of the pages that it links to. CodeBlockTests compares it with them.
 /// </summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public class ReadmeTests(SharedPlayground cluster)
 {
     [Fact]

@@ -7,7 +7,7 @@ namespace TiKvActors.Repository.Tests.Metrics;
 /// <summary>
 /// Checks the metrics that the dashboard, the alerts and the docs name against those of running nodes.
 /// </summary>
-[Collection(nameof(SharedPlayground))]
+[Collection<SharedPlayground>]
 public partial class MetricNameTests(SharedPlayground cluster)
 {
     /// <summary>Begins the gauges of queues, which no node has.</summary>

@@ -5,7 +5,7 @@ namespace TiKvActors.Repository.Tests.Metrics;
 
 /// <summary>Lets a real Prometheus scrape a playground, with the files in deploy/.</summary>
 [Trait("Tier", "Full")]
-public sealed class PrometheusTests : IAsyncLifetime
+public sealed class PrometheusTests : IAsyncDisposable
 {
     private const string Program = "prometheus";
 
@@ -13,7 +13,7 @@ public sealed class PrometheusTests : IAsyncLifetime
     private readonly HttpClient _http = new();
     private TestProcess? _prometheus;
 
-    [ProgramFact(Program)]
+    [Fact, NeedsProgram(Program)]
     public async Task Prometheus_evaluates_the_dashboard_and_notices_a_stopped_store()
     {
         await using var playground = await PlaygroundProcess.StartAsync("--ephemeral");
@@ -63,9 +63,7 @@ public sealed class PrometheusTests : IAsyncLifetime
         );
     }
 
-    public Task InitializeAsync() => Task.CompletedTask;
-
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         if (_prometheus is not null)
             await _prometheus.DisposeAsync();

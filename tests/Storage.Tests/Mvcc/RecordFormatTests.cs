@@ -9,7 +9,7 @@ namespace TiKvActors.Storage.Tests.Mvcc;
 /// </summary>
 public class RecordFormatTests
 {
-    public static IEnumerable<object[]> Writes =>
+    public static IEnumerable<ITheoryDataRow> Writes =>
         new TheoryData<string, WriteRecord>
         {
             // type, start_ts 291 as a varint, 'v' with length and value
@@ -83,7 +83,7 @@ public class RecordFormatTests
             },
         };
 
-    public static IEnumerable<object[]> Locks =>
+    public static IEnumerable<ITheoryDataRow> Locks =>
         new TheoryData<string, LockRecord>
         {
             // type, primary with the zig-zag length 6, start_ts, 3,000 ms

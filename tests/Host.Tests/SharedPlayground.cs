@@ -1,4 +1,0 @@
-namespace TiKvActors.Host.Tests;
-
-[CollectionDefinition(nameof(SharedPlayground))]
-public sealed class SharedPlaygroundCollection : ICollectionFixture<SharedPlayground>;

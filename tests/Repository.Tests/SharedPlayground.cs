@@ -1,4 +1,0 @@
-namespace TiKvActors.Repository.Tests;
-
-[CollectionDefinition(nameof(SharedPlayground))]
-public sealed class SharedPlaygroundCollection : ICollectionFixture<SharedPlayground>;
