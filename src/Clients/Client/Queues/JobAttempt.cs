@@ -32,7 +32,7 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
 
     private string Queue => worker.Store.Name;
 
-    /// <param name="claimedAt">The stopwatch's time before the claim began.</param>
+    /// <param name="claimedAt">The worker's time before the claim began.</param>
     public async Task RunAsync(long claimedAt, CancellationToken stopping)
     {
         if (stopping.IsCancellationRequested)
@@ -43,8 +43,8 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
 
         Handling = Task.Run(() => QueueTelemetry.ProcessAsync(Queue, job, HandleAsync), CancellationToken.None);
         // Most jobs end before they need anything else.
-        var quiet = JobLease.RestOf(Durations.Min(worker.Options.RenewalInterval, worker.Options.Timeout), claimedAt);
-        await Handling.WaitAsync(quiet, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var quiet = worker.RestOf(Durations.Min(worker.Options.RenewalInterval, worker.Options.Timeout), claimedAt);
+        await Handling.WaitAsync(quiet, worker.Time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         var interruption = Handling.IsCompleted
             ? Interruption.None
             : await SuperviseAsync(claimedAt, stopping).ConfigureAwait(false);
@@ -125,14 +125,14 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
     private async Task<Interruption> SuperviseAsync(long claimedAt, CancellationToken stopping)
     {
         using var ended = new CancellationTokenSource();
-        using var shutdown = new CancellationTokenSource();
+        using var shutdown = new CancellationTokenSource(Timeout.InfiniteTimeSpan, worker.Time);
         await using var registration = stopping
             .Register(() => shutdown.CancelAfter(worker.Options.ShutdownGrace))
             .ConfigureAwait(false);
         var lost = _lease.KeepAsync(claimedAt, ended.Token);
-        var rest = JobLease.RestOf(worker.Options.Timeout, claimedAt);
+        var rest = worker.RestOf(worker.Options.Timeout, claimedAt);
         await ((Task)Task.WhenAny(Handling, lost))
-            .WaitAsync(rest, shutdown.Token)
+            .WaitAsync(rest, worker.Time, shutdown.Token)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         var interruption =
             Handling.IsCompleted ? Interruption.None
@@ -144,7 +144,7 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
             // The handler's callbacks may hang too.
             _ = _interrupted.CancelAsync();
             await Handling
-                .WaitAsync(_cancellationGrace, CancellationToken.None)
+                .WaitAsync(_cancellationGrace, worker.Time, CancellationToken.None)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 

@@ -1,6 +1,3 @@
-using System.Diagnostics;
-using TiKvActors.Protocol.Common;
-
 namespace TiKvActors.Client.Queues;
 
 /// <summary>Renews the claim of one attempt, without conflicting with its completion.</summary>
@@ -35,24 +32,24 @@ internal sealed class JobLease(WorkerContext worker, JobRecord job)
     /// <summary>
     /// Renews the lease until the token is cancelled. Returns earlier only if the worker has lost it.
     /// </summary>
-    /// <param name="claimedAt">The <see cref="Stopwatch"/>'s time before the claim began.</param>
+    /// <param name="claimedAt">The worker's time before the claim began.</param>
     public async Task KeepAsync(long claimedAt, CancellationToken ended)
     {
         var options = worker.Options;
         var renewedAt = claimedAt;
         for (var triedAt = claimedAt; ; )
         {
-            await Task.Delay(IsReleased ? Timeout.InfiniteTimeSpan : RestOf(options.RenewalInterval, triedAt), ended)
-                .ConfigureAwait(false);
-            triedAt = Stopwatch.GetTimestamp();
+            var pause = IsReleased ? Timeout.InfiniteTimeSpan : worker.RestOf(options.RenewalInterval, triedAt);
+            await Task.Delay(pause, worker.Time, ended).ConfigureAwait(false);
+            triedAt = worker.Time.GetTimestamp();
             var renewal = RenewAsync(ended);
             await ((Task)renewal)
-                .WaitAsync(RestOf(options.LeaseDuration, renewedAt), ended)
+                .WaitAsync(worker.RestOf(options.LeaseDuration, renewedAt), worker.Time, ended)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             var isHeld = renewal.IsCompleted ? await renewal.ConfigureAwait(false) : null;
             if (isHeld == true)
                 renewedAt = triedAt;
-            else if (!IsReleased && (isHeld == false || Stopwatch.GetElapsedTime(renewedAt) >= options.LeaseDuration))
+            else if (!IsReleased && (isHeld == false || worker.Time.GetElapsedTime(renewedAt) >= options.LeaseDuration))
                 return;
         }
     }
@@ -66,9 +63,6 @@ internal sealed class JobLease(WorkerContext worker, JobRecord job)
                 CancellationToken.None
             )
             : Task.CompletedTask;
-
-    public static TimeSpan RestOf(TimeSpan time, long since) =>
-        Durations.Remaining(time, Stopwatch.GetElapsedTime(since));
 
     /// <returns>Whether the worker still has the job; null if that is unknown.</returns>
     private async Task<bool?> RenewAsync(CancellationToken ended)

@@ -32,7 +32,7 @@ internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IB
     {
         QueueMonitor.Of(TableCatalog.Of(worker.Transactions)).Add(worker.Store.Table);
         var waiting = worker.Store.Table.ByState.Schema.KeysOf(QueueTable.All(JobState.Waiting), partition: default);
-        using var changes = new ChangeSignal(client, waiting, TimeProvider.System);
+        using var changes = new ChangeSignal(client, waiting, worker.Time);
         await Task.WhenAll(
                 RepeatAsync("claim jobs", () => DispatchAsync(changes, stopping), stopping),
                 RepeatAsync("look for abandoned jobs", () => RecoverAsync(stopping), stopping)
@@ -46,6 +46,7 @@ internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IB
             run,
             e => worker.Log.StepFailed(step, worker.Store.Name, e.Message),
             _pauseAfterError,
+            worker.Time,
             stopping
         );
 
@@ -54,7 +55,7 @@ internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IB
     {
         await _freeSlots.WaitAsync(stopping).ConfigureAwait(false);
         _freeSlots.Release();
-        var claimedAt = Stopwatch.GetTimestamp();
+        var claimedAt = worker.Time.GetTimestamp();
         ClaimResult claim;
         try
         {
@@ -115,7 +116,7 @@ internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IB
         await worker
             .Store.ChangeOverdueAsync(worker.Transactions, JobState.Running, Fail, stopping, Report)
             .ConfigureAwait(false);
-        await Task.Delay(worker.Options.RenewalInterval, stopping).ConfigureAwait(false);
+        await Task.Delay(worker.Options.RenewalInterval, worker.Time, stopping).ConfigureAwait(false);
 
         JobEvent Fail(JobRecord job, ulong now) =>
             worker.FailureOf(job, JobRecord.LeaseEnded, TimestampLayout.TimeOf(now));

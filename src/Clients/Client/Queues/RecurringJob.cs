@@ -1,6 +1,7 @@
 using System.Globalization;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Client.Services;
+using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Client.Queues;
@@ -98,21 +99,24 @@ internal sealed class RecurringJob<T>(TikvQueue<T> queue, string name, string cr
 
     private sealed class Loop(RecurringJob<T> recurring, ITransactionClient transactions, ILogger log) : IBackgroundLoop
     {
+        private readonly TxnContext _context = ReaderHandle.Open(transactions).Context;
+
         public Task RunAsync(CancellationToken stopping) =>
             BackgroundLoops.RepeatAsync(
                 () => StepAsync(stopping),
                 e => recurring.LogFailure(log, e),
                 TimeSpan.FromSeconds(1),
+                _context.Time,
                 stopping
             );
 
         private async Task StepAsync(CancellationToken stopping)
         {
-            var context = ReaderHandle.Open(transactions).Context;
-            var call = await context.StartReadAsync("reading the clock", stopping).ConfigureAwait(false);
-            var now = (await context.GetClockAsync(call).ConfigureAwait(false)).Time;
+            var call = await _context.StartReadAsync("reading the clock", stopping).ConfigureAwait(false);
+            var now = (await _context.GetClockAsync(call).ConfigureAwait(false)).Time;
             var next = await recurring.ServeAsync(transactions, now, stopping).ConfigureAwait(false);
-            await Task.Delay(Durations.Min(next - now, ScheduleState.VisitInterval), stopping).ConfigureAwait(false);
+            await Task.Delay(Durations.Min(next - now, ScheduleState.VisitInterval), _context.Time, stopping)
+                .ConfigureAwait(false);
         }
     }
 

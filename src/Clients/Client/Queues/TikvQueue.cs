@@ -210,12 +210,12 @@ public sealed class TikvQueue<T>
         var attempts = 0;
         while (attempts < limit)
         {
-            var claimedAt = Stopwatch.GetTimestamp();
+            var claimedAt = worker.Time.GetTimestamp();
             var claiming = new JobClaim(Store.Table, options.LeaseDuration, cancellationToken) { IgnoresTime = true };
             var claim = await claiming.RunAsync(transactions, limit: 1).ConfigureAwait(false);
             if (claim is not { UntilNext: { } pause, IsPaused: false })
                 break;
-            await Task.Delay(pause, cancellationToken).ConfigureAwait(false);
+            await Task.Delay(pause, worker.Time, cancellationToken).ConfigureAwait(false);
             foreach (var job in claim.Jobs)
                 await new JobAttempt(worker, job).RunAsync(claimedAt, cancellationToken).ConfigureAwait(false);
             attempts += claim.Jobs.Count;

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Client.Queues;
 
@@ -13,6 +14,11 @@ internal sealed record WorkerContext(
 )
 {
     public JobCompleter Completer { get; } = new(Transactions, Store.Table);
+
+    public TimeProvider Time { get; } = ReaderHandle.Open(Transactions).Context.Time;
+
+    /// <summary>Returns what is left of a duration that began at a timestamp of <see cref="Time"/>.</summary>
+    public TimeSpan RestOf(TimeSpan duration, long since) => Durations.Remaining(duration, Time.GetElapsedTime(since));
 
     /// <summary>Returns the event for the failure of a running job.</summary>
     public JobEvent.Fail FailureOf(JobRecord job, string error, DateTimeOffset now) =>

@@ -28,6 +28,7 @@ internal sealed class BackgroundLoops(IEnumerable<IBackgroundLoop> loops) : IHos
         Func<Task> step,
         Action<Exception> log,
         TimeSpan pauseAfterError,
+        TimeProvider time,
         CancellationToken stopping
     )
     {
@@ -41,7 +42,8 @@ internal sealed class BackgroundLoops(IEnumerable<IBackgroundLoop> loops) : IHos
             {
                 if (!stopping.IsCancellationRequested)
                     log(e);
-                await Task.Delay(pauseAfterError, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(pauseAfterError, time, stopping)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
     }

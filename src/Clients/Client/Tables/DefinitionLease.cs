@@ -1,5 +1,4 @@
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Client.Tables;
 
@@ -20,7 +19,7 @@ internal sealed record DefinitionLease(TableDefinition Definition, ulong FirstRe
     /// <summary>
     /// The client's clocks at a moment before the definition was last seen to be current; null if unknown.
     /// </summary>
-    public (long Monotonic, DateTimeOffset Wall)? RequestedAt { get; init; }
+    public LeaseClockReading? RequestedAt { get; init; }
 
     /// <summary>
     /// Returns whether the lease covers a read without a timestamp that has just ended. The last third of the term is
@@ -30,9 +29,6 @@ internal sealed record DefinitionLease(TableDefinition Definition, ulong FirstRe
 
     public bool NeedsRenewalNow(TimeProvider time) => AgeOn(time) >= Term / 3;
 
-    /// <summary>The monotonic clock stops while the machine sleeps, and the wall clock can be set back.</summary>
     private TimeSpan AgeOn(TimeProvider time) =>
-        RequestedAt is var (monotonic, wall)
-            ? Durations.Max(time.GetElapsedTime(monotonic), time.GetUtcNow() - wall)
-            : TimeSpan.MaxValue;
+        RequestedAt is { } requestedAt ? LeaseClockReading.Read(time).Since(requestedAt) : TimeSpan.MaxValue;
 }

@@ -199,7 +199,7 @@ internal sealed class TableCatalog(TxnContext context)
     /// <returns>Null if the table doesn't exist.</returns>
     public async Task<DefinitionLease?> ReadLatestAsync(string table, CancellationToken cancellation)
     {
-        var requestedAt = (context.Time.GetTimestamp(), context.Time.GetUtcNow());
+        var requestedAt = LeaseClockReading.Read(context.Time);
         using var now = await Client.SnapshotAsync(cancellation).ConfigureAwait(false);
         return await ReadAsync(table, now, cancellation, requestedAt).ConfigureAwait(false);
     }
@@ -325,7 +325,7 @@ internal sealed class TableCatalog(TxnContext context)
         string table,
         ISnapshot snapshot,
         CancellationToken cancellation,
-        (long, DateTimeOffset)? requestedAt = null
+        LeaseClockReading? requestedAt = null
     )
     {
         if (await TableDefinition.ReadAsync(snapshot, table, cancellation).ConfigureAwait(false) is not { } definition)

@@ -49,6 +49,7 @@ internal sealed partial class ProjectionRunner(
             },
             e => LogRestart(projection.Name, e.Message),
             _firstPause,
+            store.Time,
             stopping
         );
 
@@ -166,7 +167,7 @@ internal sealed partial class ProjectionRunner(
 
     private async Task PauseAsync(CancellationToken cancellation)
     {
-        await Task.Delay(_pause, cancellation).ConfigureAwait(false);
+        await Task.Delay(_pause, store.Time, cancellation).ConfigureAwait(false);
         _pause = Durations.Min(2 * _pause, _longestPause);
     }
 

@@ -58,6 +58,8 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
 
     public string HandlerName => handlerType.ToString();
 
+    public TimeProvider Time => ReaderHandle.Open(client.Transactions).Context.Time;
+
     /// <summary>A handler that takes longer for one call has failed. Otherwise it could hang unnoticed.</summary>
     public TimeSpan HandlerTimeout { get; set; } = TimeSpan.FromMinutes(1);
 
@@ -114,7 +116,7 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
     /// <summary>Returns when a rebuild is requested that is newer than a state.</summary>
     public async Task WaitForRebuildAsync(ProjectionState state, CancellationToken cancellation)
     {
-        using var changes = new ChangeSignal(client, KeyRange.Key(_rebuildKey), TimeProvider.System);
+        using var changes = new ChangeSignal(client, KeyRange.Key(_rebuildKey), Time);
         do
         {
             await changes
