@@ -22,6 +22,10 @@ public static class TikvTestServices
     /// host has started, and closed when it has stopped. The start fails with an
     /// <see cref="InvalidOperationException"/> if the application uses <c>shareActorSystem</c>, or registers a client
     /// that it has constructed itself.
+    /// <para>
+    /// If the services have a <see cref="TimeProvider"/> other than the system's, jobs are due and records expire by
+    /// it. Leases, timeouts and the TTLs of raw keys stay in real time.
+    /// </para>
     /// </remarks>
     /// <param name="services">The application's services.</param>
     /// <returns><paramref name="services"/>.</returns>

@@ -22,6 +22,7 @@ internal sealed class TestSandbox : IClientRedirect, IHostedLifecycleService, ID
     private readonly IServiceProvider _services;
     private readonly TikvService? _sharedNode;
     private readonly TestKeyspaces _keyspaces;
+    private readonly TimeProvider? _clock;
     private readonly ClientPortSettings _portSettings;
     private readonly Lazy<TikvService> _node;
     private readonly Lazy<Task> _disposal;
@@ -42,6 +43,8 @@ internal sealed class TestSandbox : IClientRedirect, IHostedLifecycleService, ID
         _services = services;
         _sharedNode = cluster?.Nodes[0];
         _keyspaces = keyspaces;
+        // Libraries such as ASP.NET Core register the system's clock.
+        _clock = services.GetService<TimeProvider>() is { } clock && clock != TimeProvider.System ? clock : null;
         _portSettings = ClientPortSettings.From(_sharedNode?.System.Settings.Config ?? NodeOptions.Defaults);
         _node = new Lazy<TikvService>(CreateNode);
         _disposal = new Lazy<Task>(CloseAsync);
@@ -54,7 +57,14 @@ internal sealed class TestSandbox : IClientRedirect, IHostedLifecycleService, ID
     {
         var keyspace = _keyspaces.Map(options);
         var preparation = new Lazy<Task>(() => Task.Run(() => PrepareAsync(keyspace)));
-        var redirected = options with { Keyspace = keyspace, Tls = null, ApiVersion = null, TranslateAddress = null };
+        var redirected = options with
+        {
+            Keyspace = keyspace,
+            Tls = null,
+            ApiVersion = null,
+            TranslateAddress = null,
+            TestClock = _clock,
+        };
         var client = NodeTransport.CreateClient(redirected, _portSettings, () => FindPorts(preparation.Value));
         _clients[client] = preparation;
         return client;

@@ -3,6 +3,7 @@ using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Client.Configuration;
 using TiKvActors.Client.Transport;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Client;
@@ -174,7 +175,9 @@ public sealed record TikvClientOptions : IBindableOptions
     /// </summary>
     public long MaxTransactionBytes { get; set; } = 100 << 20;
 
-    /// <summary>The clock, for tests.</summary>
+    /// <summary>
+    /// The clock of timeouts, pauses and renewals, for tests. It doesn't decide when a job is due or a record expires.
+    /// </summary>
     public TimeProvider TimeProvider { get; set; } = TimeProvider.System;
 
     /// <summary>
@@ -187,6 +190,12 @@ public sealed record TikvClientOptions : IBindableOptions
     /// Returns the Unix socket of a private node, to which the client connects for every address; null for TCP.
     /// </summary>
     internal Func<string?>? FindSocket { get; init; }
+
+    /// <summary>
+    /// The clock by which a tested application's jobs are due and its records expire; null for the cluster's.
+    /// It is internal, because a clock that is ahead would delete a real cluster's records.
+    /// </summary>
+    internal TimeProvider? TestClock { get; init; }
 
     /// <summary>The fewest shards over which a counter is spread. Tests raise it to control the choice.</summary>
     internal int MinCounterShards { get; init; } = 1;
@@ -213,6 +222,10 @@ public sealed record TikvClientOptions : IBindableOptions
     /// </exception>
     public static TikvClientOptions Parse(string connectionString) =>
         new TikvClientOptions().Apply(connectionString).Validated();
+
+    /// <summary>Limits a wait for a due time or an expiry, because a <see cref="TestClock"/> can jump there.</summary>
+    internal TimeSpan LimitWait(TimeSpan wait) =>
+        TestClock is null ? wait : Durations.Min(wait, TimeSpan.FromMilliseconds(100));
 
     /// <returns>This object.</returns>
     internal TikvClientOptions Apply(string connectionString)

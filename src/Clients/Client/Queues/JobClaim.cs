@@ -43,7 +43,7 @@ internal sealed class JobClaim(QueueTable table, TimeSpan lease, CancellationTok
         await using var transaction = await transactions
             .BeginAsync(QueueStore.Pessimistic, cancellation)
             .ConfigureAwait(false);
-        var now = TimestampLayout.TimeOf(transaction.StartTimestamp);
+        var now = QueueClock.Now(transaction, transaction.StartTimestamp);
         var due = IgnoresTime ? QueueTable.All(JobState.Waiting) : QueueTable.Until(JobState.Waiting, now);
         byte[]? last = null;
         var hasLockedJobs = false;
@@ -79,7 +79,8 @@ internal sealed class JobClaim(QueueTable table, TimeSpan lease, CancellationTok
         if (next is not [var first])
             return new ClaimResult([]);
         var time = QueueTable.TimeOf(first);
-        return new ClaimResult([], time > now && !IgnoresTime ? time - now : _pollInterval);
+        var untilDue = catalog.Client.Context.Options.LimitWait(time - now);
+        return new ClaimResult([], time > now && !IgnoresTime ? untilDue : _pollInterval);
     }
 
     private async Task<List<StoredEntry>> LockEntriesAsync(
@@ -104,7 +105,8 @@ internal sealed class JobClaim(QueueTable table, TimeSpan lease, CancellationTok
 
     private async Task DecideAsync(ITransaction transaction, List<JobRecord> jobs, DateTimeOffset now)
     {
-        var start = new JobEvent.Start(transaction.StartTimestamp, now + lease);
+        var claim = transaction.StartTimestamp;
+        var start = new JobEvent.Start(claim, TimestampLayout.TimeOf(claim) + lease);
         var changed = new List<JobRecord>();
         foreach (var group in jobs.GroupBy(job => job.Sequence))
         {

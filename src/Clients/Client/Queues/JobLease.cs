@@ -82,17 +82,7 @@ internal sealed class JobLease(WorkerContext worker, JobRecord job)
         try
         {
             return await worker
-                .TryAsync(
-                    step,
-                    token =>
-                        worker.Store.ApplyAsync(
-                            worker.Transactions,
-                            job.Id,
-                            now => new JobEvent.Renew(job.Claim, now + lease),
-                            token
-                        ),
-                    ended
-                )
+                .TryAsync(step, token => worker.Store.RenewAsync(worker.Transactions, job, lease, token), ended)
                 .ConfigureAwait(false);
         }
         finally

@@ -5,6 +5,8 @@ namespace TiKvActors.Client.Queues;
 
 /// <summary>
 /// The time of a queue, which is that of PD's timestamps. It never goes back, so it may be ahead of the wall clock.
+/// A <see cref="TikvClientOptions.TestClock"/> replaces it for due times, but never for leases: a test that advances
+/// its clock must not take jobs away from their workers.
 /// </summary>
 internal static class QueueClock
 {
@@ -12,6 +14,11 @@ internal static class QueueClock
 
     /// <summary>Returns a delay that can be added to any time of a queue.</summary>
     public static TimeSpan Clamp(TimeSpan delay) => Durations.Min(Durations.Max(delay, TimeSpan.Zero), _maxDelay);
+
+    /// <summary>Returns the present for due times.</summary>
+    /// <param name="timestamp">A timestamp of the present.</param>
+    public static DateTimeOffset Now(ITransactionalReader reader, ulong timestamp) =>
+        ReaderHandle.Open(reader).Context.Options.TestClock?.GetUtcNow() ?? TimestampLayout.TimeOf(timestamp);
 
     /// <summary>Returns a place in a sequence, after those of all jobs that were enqueued before.</summary>
     public static async Task<ulong> NextOrderAsync(ITransaction transaction, CancellationToken cancellation)
@@ -34,6 +41,8 @@ internal static class QueueClock
         var context = ReaderHandle.Open(transaction).Context;
         var call = await context.StartReadAsync("scheduling a job", cancellation).ConfigureAwait(false);
         var delay = options?.Delay ?? TimeSpan.Zero;
+        if (context.Options.TestClock?.GetUtcNow() is { } testTime)
+            return testTime + Clamp(options?.At - testTime ?? delay);
         if (options?.At is { } at)
             delay = at - (await context.GetClockAsync(call).ConfigureAwait(false)).Time;
         // The estimate needs no request. It can be late, so a delayed job would start early.

@@ -1,5 +1,4 @@
 using TiKvActors.Client.Tables;
-using TiKvActors.Protocol;
 
 namespace TiKvActors.Client.Queues;
 
@@ -13,7 +12,7 @@ internal sealed class QueueControl(QueueStore store, ITransactionClient transact
     public async Task<QueueControl> LimitToPresentAsync()
     {
         using var snapshot = await transactions.SnapshotAsync(cancellation).ConfigureAwait(false);
-        return new(store, transactions, cancellation) { Until = TimestampLayout.TimeOf(snapshot.Timestamp) };
+        return new(store, transactions, cancellation) { Until = QueueClock.Now(snapshot, snapshot.Timestamp) };
     }
 
     /// <summary>Counts the dead letters that it would change, up to <see cref="QueueReader.MaxCountedJobs"/>.</summary>
@@ -43,7 +42,7 @@ internal sealed class QueueControl(QueueStore store, ITransactionClient transact
     /// <param name="id">Null for all dead letters.</param>
     /// <returns>The number of dead letters that wait again. One whose id has a waiting job stays.</returns>
     public Task<long> RetryAsync(string? id) =>
-        ChangeAsync(id, JobState.Dead, now => new JobEvent.Reschedule(TimestampLayout.TimeOf(now), now));
+        ChangeAsync(id, JobState.Dead, now => new JobEvent.Reschedule(QueueClock.Now(transactions, now), now));
 
     /// <param name="id">Null for all dead letters.</param>
     /// <param name="state">The state that the job of the id must have, because a later job may have taken it.</param>

@@ -1,4 +1,3 @@
-using TiKvActors.Client.Tables;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Client.Queues;
@@ -24,35 +23,37 @@ internal sealed class QueueReader(QueueTable table)
     )
     {
         using var snapshot = await transactions.SnapshotAsync(cancellation).ConfigureAwait(false);
-        var now = TimestampLayout.TimeOf(snapshot.Timestamp);
+        var now = QueueClock.Now(snapshot, snapshot.Timestamp);
+        var leaseNow = TimestampLayout.TimeOf(snapshot.Timestamp);
         var backlog = 0L;
-        var oldest = new List<StoredEntry>();
+        var ages = new List<TimeSpan?>();
         // A job whose lease has ended waits for a worker too.
-        foreach (var due in new[] { QueueTable.Until(JobState.Waiting, now), QueueTable.Until(JobState.Running, now) })
+        foreach (var (state, time) in new[] { (JobState.Waiting, now), (JobState.Running, leaseNow) })
         {
+            var due = QueueTable.Until(state, time);
             backlog += await CountAsync(due).ConfigureAwait(false);
-            oldest.AddRange(
-                await table
-                    .ByState.Query.ScanEntriesAsync(snapshot, due, after: null, limit: 1, cancellation)
-                    .ConfigureAwait(false)
-            );
+            var oldest = await table
+                .ByState.Query.ScanEntriesAsync(snapshot, due, after: null, limit: 1, cancellation)
+                .ConfigureAwait(false);
+            if (oldest is [var first])
+                ages.Add(time - QueueTable.TimeOf(first));
         }
 
         var firstStart = await table
-            .ByState.ScanAsync(snapshot, QueueTable.After(JobState.Running, now), _firstRunning, cancellation)
+            .ByState.ScanAsync(snapshot, QueueTable.After(JobState.Running, leaseNow), _firstRunning, cancellation)
             .Select(job => (DateTimeOffset?)job.Time)
             .MinAsync(cancellationToken: cancellation)
             .ConfigureAwait(false);
         return new QueueStatus(
             Backlog: Math.Min(backlog, limit ?? long.MaxValue),
-            OldestDue: oldest.Count > 0 ? now - oldest.Min(QueueTable.TimeOf) : null,
+            OldestDue: ages.Max(),
             Scheduled: await CountAsync(QueueTable.After(JobState.Waiting, now)).ConfigureAwait(false),
-            Running: await CountAsync(QueueTable.After(JobState.Running, now)).ConfigureAwait(false),
+            Running: await CountAsync(QueueTable.After(JobState.Running, leaseNow)).ConfigureAwait(false),
             DeadLetters: await CountAsync(QueueTable.All(JobState.Dead)).ConfigureAwait(false)
         )
         {
             Blocked = await CountAsync(QueueTable.All(JobState.Blocked)).ConfigureAwait(false),
-            OldestRunning = now - firstStart,
+            OldestRunning = leaseNow - firstStart,
             IsPaused = await snapshot.GetAsync(table.Paused, cancellation).ConfigureAwait(false) is not null,
         };
 

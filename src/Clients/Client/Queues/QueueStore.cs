@@ -49,7 +49,7 @@ internal sealed class QueueStore
     ) => ApplyAsync(transaction, id, () => happening, cancellation);
 
     /// <summary>Applies an event of an attempt, in a transaction of its own.</summary>
-    /// <param name="happening">Gets the time.</param>
+    /// <param name="happening">Gets the present for due times.</param>
     /// <returns>False if the worker no longer has the job.</returns>
     public Task<bool> ApplyAsync(
         ITransactionClient transactions,
@@ -62,7 +62,26 @@ internal sealed class QueueStore
                 ApplyAsync(
                     transaction,
                     id,
-                    () => happening(TimestampLayout.TimeOf(transaction.ReadTimestamp)),
+                    () => happening(QueueClock.Now(transaction, transaction.ReadTimestamp)),
+                    cancellation
+                ),
+            TransactionOptions.Internal,
+            cancellation
+        );
+
+    /// <returns>False if the worker no longer has the job.</returns>
+    public Task<bool> RenewAsync(
+        ITransactionClient transactions,
+        JobRecord job,
+        TimeSpan lease,
+        CancellationToken cancellation
+    ) =>
+        transactions.RunAsync(
+            transaction =>
+                ApplyAsync(
+                    transaction,
+                    job.Id,
+                    () => new JobEvent.Renew(job.Claim, TimestampLayout.TimeOf(transaction.ReadTimestamp) + lease),
                     cancellation
                 ),
             TransactionOptions.Internal,
@@ -126,7 +145,8 @@ internal sealed class QueueStore
         ulong start;
         using (var snapshot = await transactions.SnapshotAsync(cancellation).ConfigureAwait(false))
             start = snapshot.Timestamp;
-        var now = until ?? TimestampLayout.TimeOf(start);
+        var now =
+            state == JobState.Running ? TimestampLayout.TimeOf(start) : until ?? QueueClock.Now(transactions, start);
         var total = 0L;
         for (byte[]? last = null; ; )
         {
@@ -216,7 +236,12 @@ internal sealed class QueueStore
         if (happening is JobEvent.Complete)
             tables.Note = new Completion(Name, job!);
         if (happening is JobEvent.Cancel && job is { Sequence: { } sequence, LeaseEnd: { } leaseEnd })
-            await _sequences.HoldAsync(transaction, sequence, leaseEnd, cancellation).ConfigureAwait(false);
+        {
+            var rest = leaseEnd - TimestampLayout.TimeOf(transaction.ReadTimestamp);
+            var until = QueueClock.Now(transaction, transaction.ReadTimestamp) + rest;
+            await _sequences.HoldAsync(transaction, sequence, until, cancellation).ConfigureAwait(false);
+        }
+
         // A dead letter that is retried takes its id back, unless another job waits under it.
         if (change.Job is { Origin: { } origin, State: JobState.Waiting } retried)
         {

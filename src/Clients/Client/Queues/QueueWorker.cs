@@ -3,7 +3,6 @@ using System.Diagnostics;
 using TiKvActors.Client.Services;
 using TiKvActors.Client.Tables;
 using TiKvActors.Client.Watches;
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Client.Queues;
@@ -119,7 +118,7 @@ internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IB
         await Task.Delay(worker.Options.RenewalInterval, worker.Time, stopping).ConfigureAwait(false);
 
         JobEvent Fail(JobRecord job, ulong now) =>
-            worker.FailureOf(job, JobRecord.LeaseEnded, TimestampLayout.TimeOf(now));
+            worker.FailureOf(job, JobRecord.LeaseEnded, QueueClock.Now(worker.Transactions, now));
 
         void Report(JobRecord job) => worker.LogFailure(job, new TimeoutException(JobRecord.LeaseEnded));
     }

@@ -101,6 +101,9 @@ internal sealed class RecurringJob<T>(TikvQueue<T> queue, string name, string cr
     {
         private readonly TxnContext _context = ReaderHandle.Open(transactions).Context;
 
+        /// <summary>The time of the first step. A test may advance its clock before that step runs.</summary>
+        private DateTimeOffset? _testStart = ReaderHandle.Open(transactions).Context.Options.TestClock?.GetUtcNow();
+
         public Task RunAsync(CancellationToken stopping) =>
             BackgroundLoops.RepeatAsync(
                 () => StepAsync(stopping),
@@ -113,10 +116,13 @@ internal sealed class RecurringJob<T>(TikvQueue<T> queue, string name, string cr
         private async Task StepAsync(CancellationToken stopping)
         {
             var call = await _context.StartReadAsync("reading the clock", stopping).ConfigureAwait(false);
-            var now = (await _context.GetClockAsync(call).ConfigureAwait(false)).Time;
+            var now = _testStart
+                ?? _context.Options.TestClock?.GetUtcNow()
+                ?? (await _context.GetClockAsync(call).ConfigureAwait(false)).Time;
             var next = await recurring.ServeAsync(transactions, now, stopping).ConfigureAwait(false);
-            await Task.Delay(Durations.Min(next - now, ScheduleState.VisitInterval), _context.Time, stopping)
-                .ConfigureAwait(false);
+            _testStart = null;
+            var pause = _context.Options.LimitWait(Durations.Min(next - now, ScheduleState.VisitInterval));
+            await Task.Delay(pause, _context.Time, stopping).ConfigureAwait(false);
         }
     }
 

@@ -112,7 +112,8 @@ internal sealed partial class ExpirySweeper(ITransactionClient transactions, Tab
         var context = ReaderHandle.Open(transactions).Context;
         while (true)
         {
-            await Task.Delay(_interval, context.Time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(context.Options.LimitWait(_interval), context.Time, stopping)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (stopping.IsCancellationRequested)
                 return;
             // A client that is closed waits for a running sweep, which would otherwise leave its locks behind.
