@@ -186,7 +186,8 @@ internal sealed class ScaleRun(
         var document = Random.Shared.GetItems("0123456789abcdef"u8, valueBytes);
         for (var i = 0; i < document.Length; i++)
         {
-            if (pattern[i % pattern.Length] is not (byte)'#' and var fixedByte)
+            var fixedByte = pattern[i % pattern.Length];
+            if (fixedByte != '#')
                 document[i] = fixedByte;
         }
 

@@ -173,7 +173,8 @@ internal sealed class SitesRun(
         var found = (await inB.Raw.BatchGetAsync(raw.Acknowledged, stop)).Concat(
             await snapshot.BatchGetAsync(transactions.Acknowledged, stop)
         );
-        if (found.Count(value => value is null) is > 0 and var lost)
+        var lost = found.Count(value => value is null);
+        if (lost > 0)
             throw new CommandException(ExitCode.Failed, $"{name}: {lost} acknowledged writes are lost");
         Report(name, $"raw writes {raw}; transactions {transactions}");
     }

@@ -117,10 +117,11 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv)
             yield return HashedKeyDetector.Warning;
         if (tikv.Disk.Full is { } full)
             yield return $"the store refuses new data, because {full}. Free some space, or add a store";
+        var damaged = tikv.Counters.DamagedReplicas;
         if (tikv.Engines?.Data.Damage is { } damage)
             yield return $"an SST file is damaged: {damage}. "
                 + DirectoryPeers.RemedyForDamage(tikv.Settings.DataDirectory);
-        else if (tikv.Counters.DamagedReplicas is > 0 and var damaged)
+        else if (damaged > 0)
             yield return $"{damaged} of the store's replicas are damaged. PD replaces them; then replace the store";
         foreach (var warning in NodeOutages.Warnings(tikv))
             yield return warning;

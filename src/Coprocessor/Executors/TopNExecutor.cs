@@ -32,7 +32,11 @@ internal sealed class TopNExecutor : RowExecutor
         _key = new Datum[_order.Length];
         _rows = new(
             Comparer<(Datum[] Key, long Arrival)>.Create(
-                (a, b) => Compare(b.Key, a.Key) is not 0 and var keys ? keys : b.Arrival.CompareTo(a.Arrival)
+                (a, b) =>
+                {
+                    var keys = Compare(b.Key, a.Key);
+                    return keys != 0 ? keys : b.Arrival.CompareTo(a.Arrival);
+                }
             )
         );
     }

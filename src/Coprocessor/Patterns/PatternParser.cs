@@ -105,7 +105,7 @@ internal sealed partial class PatternParser
         var followsRepeat = false;
         while (_reader.Rest is [not ('|' or ')'), ..])
         {
-            if (ReadCounts() is not var (min, max))
+            if (ReadCounts() is not (var min, var max))
             {
                 ReadAtom(parts);
                 followsRepeat = false;

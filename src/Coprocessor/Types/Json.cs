@@ -259,8 +259,11 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
     }
 
     /// <returns>Null if this is no object, or has no such member.</returns>
-    public Json? Find(ReadOnlySpan<byte> key, EvalContext context) =>
-        type == JsonType.Object && IndexOf(key, context) is >= 0 and var index ? ValueAt(index) : null;
+    public Json? Find(ReadOnlySpan<byte> key, EvalContext context)
+    {
+        var index = type == JsonType.Object ? IndexOf(key, context) : -1;
+        return index >= 0 ? ValueAt(index) : null;
+    }
 
     public int CompareTo(Json other, EvalContext context)
     {

@@ -138,7 +138,7 @@ internal static class JsonText
         PayForUnescaping(text, context);
         var output = new ArrayBufferWriter<byte>(text.Length + 1);
         StringBuilder? escaped = null;
-        while (text.IndexOf((byte)'\\') is >= 0 and var plain)
+        for (var plain = text.IndexOf((byte)'\\'); plain >= 0; plain = text.IndexOf((byte)'\\'))
         {
             output.Write(text[..plain]);
             escaped = escaped?.Clear() ?? new StringBuilder();
@@ -236,7 +236,8 @@ internal static class JsonText
         {
             context.Spend(2);
             var isValid = Utf8Text.TryTake(ref content, out var character);
-            if (character < 0x80 && "\"\\\b\f\n\r\t".IndexOf((char)character) is >= 0 and var escape)
+            var escape = character < 0x80 ? "\"\\\b\f\n\r\t".IndexOf((char)character) : -1;
+            if (escape >= 0)
                 text.Write((byte)'\\', "\"\\bfnrt"u8[escape]);
             else if (!isValid || character < ' ')
                 text.Write($"\\u{character:x4}");

@@ -43,7 +43,8 @@ internal sealed class DelayedSocketWriter
         {
             foreach (var (data, due) in _chunks.Reader.ReadAllAsync().ToBlockingEnumerable())
             {
-                if ((int)Math.Round((due - _clock.Elapsed).TotalMilliseconds) is > 0 and var early)
+                var early = (int)Math.Round((due - _clock.Elapsed).TotalMilliseconds);
+                if (early > 0)
                     Thread.Sleep(early);
                 to.Send(data);
             }

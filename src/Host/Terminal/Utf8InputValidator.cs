@@ -63,7 +63,7 @@ internal static class Utf8InputValidator
         if (!File.Exists(file))
             return strings;
         ReadOnlySpan<byte> rest = File.ReadAllBytes(file);
-        while (rest.IndexOf((byte)0) is >= 0 and var end)
+        for (var end = rest.IndexOf((byte)0); end >= 0; end = rest.IndexOf((byte)0))
         {
             strings.Add(rest[..end].ToArray());
             rest = rest[(end + 1)..];

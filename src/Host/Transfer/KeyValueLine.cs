@@ -28,7 +28,8 @@ internal readonly record struct KeyValueLine(byte[] Key, byte[] Value, TimeSpan?
         var key = line[..tab];
         var value = line[(tab + 1)..];
         TimeSpan? ttl = null;
-        if (value.IndexOf('\t') is >= 0 and var end)
+        var end = value.IndexOf('\t');
+        if (end >= 0)
         {
             ttl = ParseTtl(value[(end + 1)..]);
             value = value[..end];

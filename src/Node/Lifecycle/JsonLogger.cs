@@ -52,11 +52,12 @@ internal sealed class JsonLogger : ConsoleLogger
     {
         if (!IsChosenIn(config))
             return create(config.GetString(ClassKey, "") is { Length: > 0 } ? config : TextConfig.WithFallback(config));
+        var publicPort = config.GetInt($"{Tcp}.public-port");
         _starting = NetworkAddress.Join(
             config.GetString($"{Tcp}.public-hostname", "") is { Length: > 0 } host
                 ? host
                 : config.GetString($"{Tcp}.hostname", ""),
-            config.GetInt($"{Tcp}.public-port") is > 0 and var port ? port : config.GetInt($"{Tcp}.port")
+            publicPort > 0 ? publicPort : config.GetInt($"{Tcp}.port")
         );
         try
         {

@@ -18,17 +18,20 @@ internal sealed class LeaderChecker
     private readonly Queue<(ulong RegionId, ulong StoreId, TimeSpan At)> _byAge = [];
 
     /// <summary>Returns the stores that can lead the region now, and that its rules prefer to the leader's.</summary>
-    public static List<ulong> FindBetter(TrackedRegion info, ClusterView view) =>
-        view.RulesOf(info.Region) is { PreferLeaders: true } rules
-        && info.Leader is { } leader
-        && view.LeaderRank(leader.StoreId, rules) is > 0 and var rank
-            ?
-            [
-                .. info
-                    .Voters.Where(id => view.LeaderRank(id, rules) < rank && view.CheckCanLead(id, info).Length == 0)
-                    .Order(),
-            ]
-            : [];
+    public static List<ulong> FindBetter(TrackedRegion info, ClusterView view)
+    {
+        if (view.RulesOf(info.Region) is not { PreferLeaders: true } rules || info.Leader is not { } leader)
+            return [];
+        var rank = view.LeaderRank(leader.StoreId, rules);
+        if (rank == 0)
+            return [];
+        return
+        [
+            .. info
+                .Voters.Where(id => view.LeaderRank(id, rules) < rank && view.CheckCanLead(id, info).Length == 0)
+                .Order(),
+        ];
+    }
 
     /// <param name="goal">The target of the region's pending operator; null if none.</param>
     /// <returns>Null if the leader stays.</returns>

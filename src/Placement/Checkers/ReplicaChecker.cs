@@ -46,7 +46,7 @@ internal sealed class ReplicaChecker(ClusterView view)
         var voters = info.Voters.ToList();
         if (!voters.Contains(storeId))
             return false;
-        var needed = fit.Wanted is > 0 and var wanted ? Math.Min(wanted, voters.Count) : voters.Count;
+        var needed = fit.Wanted > 0 ? Math.Min(fit.Wanted, voters.Count) : voters.Count;
         var others = view
             .Stores.All.Where(s => s.State == StoreState.Up && s.Id != storeId && fit.HasRoom(s.Id, []))
             .Select(s => s.Id)
@@ -71,7 +71,7 @@ internal sealed class ReplicaChecker(ClusterView view)
                 .OrderBy(id => !view.IsUp(id) || IsPending(info, id))
         );
         staying.Sort();
-        var needed = fit.Wanted is > 0 and var wanted ? wanted : voters.Count;
+        var needed = fit.Wanted > 0 ? fit.Wanted : voters.Count;
         if (staying.Count < needed)
             return AddVoters(info, fit, voters, staying, needed, learners);
         if (staying.Count < voters.Count)

@@ -236,11 +236,14 @@ internal sealed class ClusterView(
     /// Returns why a full disk keeps the region from having a peer on each of these stores, and how to fix it; empty if
     /// none does.
     /// </summary>
-    public string CheckDiskSpace(Region region, IEnumerable<ulong> storeIds) =>
-        storeIds.FirstOrDefault(id => IsFull(id) && !region.HasPeerOn(id)) is not 0 and var full
+    public string CheckDiskSpace(Region region, IEnumerable<ulong> storeIds)
+    {
+        var full = storeIds.FirstOrDefault(id => IsFull(id) && !region.HasPeerOn(id));
+        return full != 0
             ? $"the disk of store {full} is full, so it takes no new replicas: "
                 + "free some space there, or use another store"
             : "";
+    }
 
     /// <summary>
     /// Returns why a full disk keeps the region from moving to the stores of the target for a merge; empty if none
@@ -339,10 +342,8 @@ internal sealed class ClusterView(
             return $"region {merge.Goal.RegionId} merges into it";
         if (info.Pending.Count > 0)
             return $"its peer on store {info.Pending[0].StoreId} has not caught up";
-        if (
-            info.Region.Peers.Count(p => p.Role != PeerRole.Voter) is > 0 and var others
-            && others != WantedLearners(info).Count
-        )
+        var others = info.Region.Peers.Count(p => p.Role != PeerRole.Voter);
+        if (others > 0 && others != WantedLearners(info).Count)
             return "its peers are changing";
         if (info.Region.Peers.FirstOrDefault(p => Stores.MustEvacuate(p.StoreId, Now)) is { } left)
             return $"it has to leave store {left.StoreId}";

@@ -149,7 +149,8 @@ internal sealed class UnsafeRecovery(
         var calls = new List<MessageToStore>();
         foreach (var store in survivors)
         {
-            if (_reports.Ask(store.Id, now) is not (not 0 and var number))
+            var number = _reports.Ask(store.Id, now);
+            if (number == 0)
                 continue;
             var message = new StorePeersResponse { Header = cluster.OkHeader(), Number = number };
             if (request.Confirmed)

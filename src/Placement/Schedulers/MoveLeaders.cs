@@ -96,11 +96,8 @@ internal sealed class ShuffleRegion : IScheduler
         {
             foreach (var info in view.Pick(view.Regions.On(source).Peers, random))
             {
-                if (
-                    Array.Find(stores, id => BalanceRegion.CheckCanMove(view, info, source, id).Length == 0)
-                    is not 0
-                        and var target
-                )
+                var target = Array.Find(stores, id => BalanceRegion.CheckCanMove(view, info, source, id).Length == 0);
+                if (target != 0)
                     return new SchedulerProposal(
                         this.MoveGoal(Name, info, source, target, "chance"),
                         "it moves peers at random"

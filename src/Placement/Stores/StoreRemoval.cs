@@ -211,10 +211,10 @@ internal sealed class StoreRemoval(
         if (view.Config.IsolationLevel is not { Length: > 0 } level)
             return null;
         var checker = new ReplicaChecker(view);
-        return
-            regions.On(storeId).Peers.All.FirstOrDefault(id => checker.IsolationNeeds(regions.Find(id)!, storeId))
-                is not 0
-                    and var stuck
+        var stuck = regions
+            .On(storeId)
+            .Peers.All.FirstOrDefault(id => checker.IsolationNeeds(regions.Find(id)!, storeId));
+        return stuck != 0
             ? $"every store that could take its replica of region {stuck} "
                 + $"{view.VoterFit(regions.Find(stuck)!.Region).IsolationConflict}. "
                 + $"First start a store in the same {level} as store {storeId}, or in a new one"

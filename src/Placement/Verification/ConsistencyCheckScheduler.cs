@@ -54,7 +54,7 @@ internal sealed class ConsistencyCheckScheduler(ClusterViewFactory views, Consis
             );
 
     private static bool IsDue(TrackedRegion suspect, ClusterView view) =>
-        view.Health.LastOf(suspect.Region.Id) is not var (last, endedAt)
+        view.Health.LastOf(suspect.Region.Id) is not (var last, var endedAt)
         || !last.Region.RegionEpoch.Equals(suspect.Region.RegionEpoch)
         || (last.Replicas.Any(r => r.Problem.Length > 0) && view.Now - endedAt >= _retryPause);
 

@@ -157,8 +157,14 @@ internal static class TupleEncoding
 
     private static ReadOnlySpan<byte> SkipParts(ReadOnlySpan<byte> rest, bool stopsAtNull)
     {
-        while (!(stopsAtNull && rest is [NullCode, ..]) && LengthOfPart(rest, depth: 0) is > 0 and var length)
+        while (!(stopsAtNull && rest is [NullCode, ..]))
+        {
+            var length = LengthOfPart(rest, depth: 0);
+            if (length <= 0)
+                break;
             rest = rest[length..];
+        }
+
         return rest;
     }
 
@@ -183,14 +189,15 @@ internal static class TupleEncoding
 
     private static int LengthOfEscaped(ReadOnlySpan<byte> part)
     {
-        for (var length = 1; part[length..].IndexOf((byte)0) is >= 0 and var zero; length++)
+        for (var length = 1; ; length++)
         {
+            var zero = part[length..].IndexOf((byte)0);
+            if (zero < 0)
+                return -1;
             length += zero + 1;
             if (part[length..] is not [Escape, ..])
                 return length;
         }
-
-        return -1;
     }
 
     private static int LengthOfNested(ReadOnlySpan<byte> part, int depth)

@@ -169,7 +169,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
         feed = _feeds[regionId];
         if (version != feed.Region.RegionEpoch.Version)
             return FeedErrors.EpochNotMatch(feed.Region);
-        if (SubscriptionValidator.Clip(request, feed.Region, host.Mode) is not var (start, end))
+        if (SubscriptionValidator.Clip(request, feed.Region, host.Mode) is not (var start, var end))
             return new Error { Refusal = $"the range has no keys of the requested kind in region {regionId}" };
 
         if (window.Starting is null)
@@ -190,7 +190,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
         try
         {
             using var snapshot = host.Engine.NewSnapshot();
-            if (ReadState(snapshot, regionId) is not var (region, appliedIndex))
+            if (ReadState(snapshot, regionId) is not (var region, var appliedIndex))
                 return FeedErrors.RegionNotFound(regionId);
             _feeds.Add(regionId, new RegionFeed(region, appliedIndex, progress));
             return null;
@@ -290,7 +290,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStrea
         CatchUpScan? scan = null;
         try
         {
-            if (ReadState(snapshot, subscription.Id.RegionId) is not var (region, appliedIndex))
+            if (ReadState(snapshot, subscription.Id.RegionId) is not (var region, var appliedIndex))
                 return FeedErrors.RegionNotFound(subscription.Id.RegionId);
             if (region.RegionEpoch.Version != subscription.Feed.Region.RegionEpoch.Version)
                 return FeedErrors.EpochNotMatch(region);

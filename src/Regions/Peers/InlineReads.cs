@@ -164,7 +164,8 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
 
         public void NoteHit()
         {
-            if (_nextPause is > 1 and var pause)
+            var pause = _nextPause;
+            if (pause > 1)
                 _nextPause = pause / 2;
         }
 

@@ -26,7 +26,14 @@ internal sealed class PdTime(MonotonicClock clock)
         - (long)RawValue.ExpiryGrace.TotalMilliseconds;
 
     /// <summary>The Unix milliseconds; null until PD has reported its time.</summary>
-    public long? Milliseconds => Volatile.Read(ref _offset) is not Unknown and var offset ? Now + offset : null;
+    public long? Milliseconds
+    {
+        get
+        {
+            var offset = Volatile.Read(ref _offset);
+            return offset == Unknown ? null : Now + offset;
+        }
+    }
 
     private long Now => (long)clock.Now.TotalMilliseconds;
 

@@ -26,7 +26,7 @@ internal static class RangesWithoutLocks
         var ranges = new List<(ByteString Start, ByteString End)>();
         foreach (var regionId in peers.LedRegions)
         {
-            if (peers.Find(regionId) is not { } progress || progress.AsLeader() is not var (region, _))
+            if (peers.Find(regionId) is not { } progress || progress.AsLeader() is not (var region, _))
                 continue;
             if (progress.SafeTs >= safePoint - 1)
                 ranges.Add((region.StartKey, region.EndKey));

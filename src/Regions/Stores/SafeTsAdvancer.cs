@@ -99,7 +99,7 @@ internal sealed class SafeTsAdvancer(
         var requests = new SortedDictionary<ulong, CheckLeaderRequest>();
         foreach (var regionId in only ?? peers.LedRegions)
         {
-            if (peers.Find(regionId) is not { } progress || progress.AsLeader() is not var (region, leader))
+            if (peers.Find(regionId) is not { } progress || progress.AsLeader() is not (var region, var leader))
                 continue;
             if (
                 _candidates.TryGetValue(regionId, out var open)

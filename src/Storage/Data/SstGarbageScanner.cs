@@ -112,11 +112,11 @@ internal sealed class SstGarbageScanner(DataEngine engine, ExpiryFilter filter)
     /// <summary>
     /// Returns whether a snapshot is open that is older than a <see cref="SizeScanResult.Sequence"/>.
     /// </summary>
-    public bool HasSnapshotBefore(ulong sequence) =>
-        engine.Files.Number("rocksdb.oldest-snapshot-sequence", engine.Handle(ColumnFamily.Default))
-            is > 0
-                and var oldest
-        && (ulong)oldest < sequence;
+    public bool HasSnapshotBefore(ulong sequence)
+    {
+        var oldest = engine.Files.Number("rocksdb.oldest-snapshot-sequence", engine.Handle(ColumnFamily.Default));
+        return oldest > 0 && (ulong)oldest < sequence;
+    }
 
     /// <summary>Compacts the rows of regions in a range, in steps that each need free space only for their rows.</summary>
     /// <param name="stepBytes">The size of the live rows in a step.</param>

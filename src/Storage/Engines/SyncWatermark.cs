@@ -40,7 +40,8 @@ internal sealed class SyncWatermark : IDisposable
     /// <exception cref="RocksDbException"/>
     public static void Check(DbOptions options, string path, ColumnFamilyOptions familyOptions)
     {
-        if (ReadFile(path) is not (> 0 and var durable))
+        var durable = ReadFile(path);
+        if (durable == 0)
             return;
         using var db = RocksDb.OpenReadOnly(
             options,

@@ -137,7 +137,8 @@ internal sealed partial class JournalEngine
             .Sum(h => SizeOf(h.Key, Keys.Event(h.Key, h.Value.DeletedTo + 1)));
         for (var left = _purged.Count; left > 0 && _purged.TryDequeue(out var number); left--)
         {
-            if (SizeOf(number, Keys.Event(number + 1, 0)) is > 0 and var size)
+            var size = SizeOf(number, Keys.Event(number + 1, 0));
+            if (size > 0)
             {
                 bytes += size;
                 _purged.Enqueue(number);

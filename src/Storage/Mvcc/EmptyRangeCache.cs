@@ -208,7 +208,7 @@ internal sealed class EmptyRangeCache(int minKeys = 64)
                 return;
             var (start, end) = search.RangeTo(bound);
             // Other scans may have added parts of the range.
-            while (Find(start) is >= 0 and var known)
+            for (var known = Find(start); known >= 0; known = Find(start))
                 start = _ranges[known].End;
             var at = CountStartsBelow(start);
             if (at < _ranges.Count && _ranges[at].Start.SequenceCompareTo(end) < 0)
@@ -245,7 +245,8 @@ internal sealed class EmptyRangeCache(int minKeys = 64)
 
     private void RemoveKey(byte[] key)
     {
-        if (Find(key) is not (>= 0 and var at))
+        var at = Find(key);
+        if (at < 0)
             return;
         var whole = _ranges[at];
         var half = whole with { Keys = whole.Keys / 2 };

@@ -237,7 +237,7 @@ internal sealed partial class MvccReader
                 remaining++;
             } while (MvccKeys.TimestampOf(cursor.Key) > safePoint);
         }
-        if (Current(cursor, key) is not var (commitTs, write))
+        if (Current(cursor, key) is not (var commitTs, var write))
             return false;
         // The record exactly at the safe point is kept for now: it may be the rollback of a transaction that could
         // otherwise still write.

@@ -83,12 +83,10 @@ internal static class WatchChecker
 
             if (update.Kind == UpdateKind.Progress)
                 mark = update.Cursor!.Value.Timestamp;
-            if (
-                isOrdered
-                && copy.Values.Sum(value => Accounts.BalanceOf(value.ToArray()) - Accounts.BalanceOf(null))
-                    is not 0
-                        and var surplus
-            )
+            if (!isOrdered)
+                continue;
+            var surplus = copy.Values.Sum(value => Accounts.BalanceOf(value.ToArray()) - Accounts.BalanceOf(null));
+            if (surplus != 0)
                 return $"the total of the watch's copy is off by {surplus} at {update.Cursor}";
         }
 

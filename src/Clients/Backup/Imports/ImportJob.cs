@@ -322,7 +322,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
         var share = Math.Min((long)import.TotalBytes / BackupFiles.Parallelism, workers.ChunkBytes);
         var bytes = Math.Clamp(share, BackupFiles.FileBytes, MaxUploadBytes);
         // An upload goes at full speed, and the pause comes after it.
-        return options.BytesPerSecond is > 0 and var rate ? Math.Min(bytes, rate / BackupFiles.Parallelism) : bytes;
+        return options.BytesPerSecond is { } rate && rate > 0 ? Math.Min(bytes, rate / BackupFiles.Parallelism) : bytes;
     }
 
     private async Task<Import> AdvanceAsync(AdvanceImportRequest request, CancellationToken cancellation) =>

@@ -58,7 +58,11 @@ internal sealed class RowSorter(string folder, int runBytes = RowSorter.DefaultR
         var rows = _rows.WrittenMemory;
         var entries = CollectionsMarshal.AsSpan(_entries);
         entries.Sort(
-            (a, b) => a.KeyIn(rows).SequenceCompareTo(b.KeyIn(rows)) is not 0 and var order ? order : a.Row - b.Row
+            (a, b) =>
+            {
+                var order = a.KeyIn(rows).SequenceCompareTo(b.KeyIn(rows));
+                return order != 0 ? order : a.Row - b.Row;
+            }
         );
         var start = _file.Position;
         var block = new ArrayBufferWriter<byte>();
@@ -167,7 +171,10 @@ internal sealed class RowSorter(string folder, int runBytes = RowSorter.DefaultR
             return true;
         }
 
-        public int CompareTo(Run? other) =>
-            Key.SequenceCompareTo(other!.Key) is not 0 and var order ? order : other._position.CompareTo(_position);
+        public int CompareTo(Run? other)
+        {
+            var order = Key.SequenceCompareTo(other!.Key);
+            return order != 0 ? order : other._position.CompareTo(_position);
+        }
     }
 }

@@ -41,9 +41,8 @@ public sealed record SitePlan(IReadOnlyList<string> Sites, string Primary, Survi
     {
         if (Survives == SurvivalGoal.Node)
             return site == Primary ? Voters : 0;
-        if (Sites.ToList().IndexOf(site) is >= 0 and < VotingSites and var place)
-            return (Voters + VotingSites - 1 - place) / VotingSites;
-        return 0;
+        var place = Sites.ToList().IndexOf(site);
+        return place is >= 0 and < VotingSites ? (Voters + VotingSites - 1 - place) / VotingSites : 0;
     }
 
     internal static bool Owns(PlacementRule rule) =>

@@ -295,7 +295,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         AddressOf(url) is { } address && endpoints.Any(e => e.ToString() == address) ? address : null;
 
     private static string? AddressOf(string? url) =>
-        url?.IndexOf("://", StringComparison.Ordinal) is >= 0 and var scheme ? url[(scheme + 3)..].TrimEnd('/') : null;
+        url?.Split("://", 2) is [_, var address] ? address.TrimEnd('/') : null;
 
     /// <summary>
     /// Identifies a cluster of TiKV. TiKV's PD returns the cluster's id and PD's leader, but not the API mode of the

@@ -268,8 +268,9 @@ internal sealed class RoundTripCheck(JsonSerializerOptions options)
         if (field?.FieldType != property.PropertyType || IsAutomatic(property))
             return get;
         // A getter may turn null into an empty value.
-        return owner =>
-            field.GetValue(owner) ?? (get(owner) is ("" or ICollection { Count: 0 }) and var empty ? empty : null);
+        return owner => field.GetValue(owner) ?? EmptyOrNull(get(owner));
+
+        static object? EmptyOrNull(object? value) => value is "" or ICollection { Count: 0 } ? value : null;
     }
 
     private static bool IsAutomatic(JsonPropertyInfo property) =>

@@ -40,7 +40,7 @@ internal sealed class LatestScan(TxnContext context)
             context.Keys.ToRequestEnd(range.End.Span),
             options.Reverse
         );
-        if (options.Limit is not (<= RequestLimits.MaxLatestScanRows and var limit) || cursor.IsDone || !IsSupported)
+        if (options.Limit is not { } limit || limit > RequestLimits.MaxLatestScanRows || cursor.IsDone || !IsSupported)
             return null;
         var region = await cursor.LocateAsync(context.Router, call).ConfigureAwait(false);
         if (mapping is not null && !Contains(region, mappedKeys))

@@ -81,9 +81,11 @@ internal sealed class ServiceSafePointUpdater(
 
     private TimeSpan AgeOf(ulong timestamp)
     {
-        var now = timestamps.Estimate is not 0 and var estimate
-            ? TimestampLayout.Physical((long)estimate)
-            : environment.Time.GetUtcNow().ToUnixTimeMilliseconds();
+        var estimate = timestamps.Estimate;
+        var now =
+            estimate != 0
+                ? TimestampLayout.Physical((long)estimate)
+                : environment.Time.GetUtcNow().ToUnixTimeMilliseconds();
         return TimeSpan.FromMilliseconds(now - TimestampLayout.Physical((long)timestamp));
     }
 

@@ -148,8 +148,11 @@ internal sealed class TxnContext
     /// Returns PD's approximate time, which is only good for computing ages. Asks PD only if the client has no
     /// timestamp yet.
     /// </summary>
-    public ValueTask<ulong> ApproximateNowAsync(Call call) =>
-        _connection.Timestamps.Estimate is not 0 and var now ? new(now) : new(TimestampAsync(call));
+    public ValueTask<ulong> ApproximateNowAsync(Call call)
+    {
+        var now = _connection.Timestamps.Estimate;
+        return now != 0 ? new(now) : new(TimestampAsync(call));
+    }
 
     /// <summary>
     /// Returns the TTL for a lock that should last for <paramref name="ttl"/> from now on. If the transaction is very

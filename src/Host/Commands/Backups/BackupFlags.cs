@@ -135,7 +135,7 @@ internal sealed class BackupFlags
         {
             null => null,
             "unlimited" => 0,
-            var text when Sizes.TryParse(text) is >= 1024 and var bytes => bytes,
+            var text when Sizes.TryParse(text) is { } bytes && bytes >= 1024 => bytes,
             var text => throw new CommandException(
                 ExitCode.BadUsage,
                 $"--rate {text}: must be 'unlimited', or 1KiB or more, such as 50MiB"

@@ -221,7 +221,7 @@ internal static partial class BenchCommand
             Warmup = TimeSpan.FromSeconds(parsed.GetValue(_warmup)),
             Keys = parsed.GetValue(_keyCount),
             ValueBytes = parsed.GetValue(_valueBytes),
-            Rate = parsed.GetValue(_rate) is > 0 and var rate ? rate : null,
+            Rate = parsed.GetValue(_rate) > 0 ? parsed.GetValue(_rate) : null,
             IsZipfian = parsed.GetValue(_zipf),
         };
 

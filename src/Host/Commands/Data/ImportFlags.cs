@@ -52,7 +52,8 @@ internal sealed class ImportFlags
         _keys = keys;
         _fromLine.Validators.Add(result =>
         {
-            if (result.Given<long>() is < 1 and var given)
+            var given = result.Given<long>();
+            if (given < 1)
                 result.AddError($"--from-line {given}: must be at least 1");
         });
         command.Validators.Add(result =>

@@ -29,7 +29,8 @@ internal sealed class ScanFlags
         };
         _limit.Validators.Add(result =>
         {
-            if (result.Given<int>() is < 1 and var given)
+            var given = result.Given<int>();
+            if (given < 1)
                 result.AddError($"--limit {given}: must be at least 1");
         });
         command.Add(_limit);

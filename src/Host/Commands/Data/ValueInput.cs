@@ -77,7 +77,7 @@ internal sealed class ValueInput
         using var file = path == "-" ? Console.OpenStandardInput() : File.OpenRead(path);
         using var value = new MemoryStream();
         var part = new byte[64 * 1024];
-        while (file.Read(part) is > 0 and var count)
+        for (var count = file.Read(part); count > 0; count = file.Read(part))
         {
             value.Write(part, 0, count);
             if (value.Length > RequestLimits.MaxEntryBytes)

@@ -207,7 +207,7 @@ internal sealed class AccessCommand(CommonOptions common)
         {
             null => null,
             Unlimited => 0,
-            _ when Sizes.TryParse(text) is >= 1 << 20 and var bytes => bytes,
+            _ when Sizes.TryParse(text) is { } bytes && bytes >= 1 << 20 => bytes,
             _ => throw new CommandException(
                 ExitCode.BadUsage,
                 $"--size {text}: must be '{Unlimited}', or 1MiB or more, such as 10GiB"

@@ -18,7 +18,8 @@ internal sealed class EtcdSafePointHandler(ActorBridge actors)
     {
         var response = new RangeResponse { Header = header };
         // If no safe point was ever set, the key is absent, as in PD.
-        if (await CurrentAsync(header, context) is > 0 and var safePoint)
+        var safePoint = await CurrentAsync(header, context);
+        if (safePoint > 0)
         {
             var value = ByteString.CopyFromUtf8(safePoint.ToString(CultureInfo.InvariantCulture));
             response.Kvs.Add(

@@ -35,9 +35,8 @@ internal static class KeyspaceEndpoints
         var first = call.Query("page_token") is null or ""
             ? 0
             : (uint)Math.Min(call.QueryNumber("page_token")!.Value, uint.MaxValue);
-        var limit = (call.QueryNumber("limit") ?? 0) is > 0 and < int.MaxValue and var given
-            ? (int)given
-            : int.MaxValue;
+        var given = call.QueryNumber("limit") ?? 0;
+        var limit = given is > 0 and < int.MaxValue ? (int)given : int.MaxValue;
         // The keyspace after the last one begins the next page.
         var found = (
             await call.AskAsync<GetAllKeyspacesResponse>(

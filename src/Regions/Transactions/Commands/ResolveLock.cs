@@ -49,7 +49,8 @@ internal sealed class ResolveLock : TxnCommand, ILockSweepPolicy
 
     public KeyError? End(MvccReader reader, TxnWriteBatch writes, ByteString key, LockRecord found)
     {
-        if (_outcomes[found.StartTs] is not 0 and var commitTs)
+        var commitTs = _outcomes[found.StartTs];
+        if (commitTs != 0)
             return CommitAction.Commit(reader, writes, key, found.StartTs, commitTs, isDecided: true);
         RollbackAction.RollBack(reader, writes, key, found);
         return null;
@@ -62,7 +63,8 @@ internal sealed class ResolveLock : TxnCommand, ILockSweepPolicy
         // A lock is always removed, whatever the key's records say. Otherwise it would stop GC.
         if (reader.ReadLock(key.Span) is { } found && Covers(found))
             return End(reader, writes, key, found);
-        if (_outcomes[_startTs] is not 0 and var commitTs)
+        var commitTs = _outcomes[_startTs];
+        if (commitTs != 0)
             return CommitAction.Commit(reader, writes, key, _startTs, commitTs, isDecided: true);
         return
             RollbackAction.RollBackAny(reader, writes, key, _startTs, isProtected: false)

@@ -138,7 +138,7 @@ internal sealed class CoprocessorRead : SnapshotRead
     public override bool MayReadAny(SortedKeys keys) => _bounds is { } bounds && keys.AnyIn(bounds.Start, bounds.End);
 
     public override Error? CheckKeys(Region region) =>
-        _bounds is not var (start, end)
+        _bounds is not (var start, var end)
             ? null
             : CheckKey(region, start)
                 ?? (KeyRanges.ContainsAsEnd(region, end) ? null : RegionErrors.KeyNotInRegion(end, region));
@@ -268,9 +268,8 @@ internal sealed class CoprocessorRead : SnapshotRead
     private Outcome Get(MvccReader reader, ByteString key)
     {
         _scanned.TotalVersions++;
-        return reader.Read(key.Span, View) is not { Value: null, Error: null } and var row
-            ? Take(key.Span, row)
-            : Outcome.Continue;
+        var row = reader.Read(key.Span, View);
+        return row is { Value: null, Error: null } ? Outcome.Continue : Take(key.Span, row);
     }
 
     private Outcome Scan(IDataSnapshot snapshot, Func<bool> isTimeUp)

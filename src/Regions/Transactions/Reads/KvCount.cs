@@ -35,8 +35,11 @@ internal sealed class KvCount(ScanRequest request, TimeSpan deadline, RequestSco
 
     private void Count(SnapshotScanner scanner, ScanResponse response, TimeSpan stepEnd, MonotonicClock clock)
     {
-        while (scanner.MoveNext(maxKeys: 1) is not ScanStopReason.End and var step)
+        while (true)
         {
+            var step = scanner.MoveNext(maxKeys: 1);
+            if (step == ScanStopReason.End)
+                return;
             if (scanner.Row.Error is not null)
             {
                 response.CountEnd = RequestKeyOf(scanner);

@@ -51,8 +51,11 @@ internal sealed class KvLatestScan(ScanRequest request, TimeSpan deadline, Reque
         foreach (var part in PartsIn(region))
         {
             using var scanner = OpenScanner(snapshot, part, Request.KeyOnly, Request.Limit - (uint)page.Count);
-            while (page.Count < Request.Limit && scanner.MoveNext(maxKeys: 1) is not ScanStopReason.End and var step)
+            while (page.Count < Request.Limit)
             {
+                var step = scanner.MoveNext(maxKeys: 1);
+                if (step == ScanStopReason.End)
+                    break;
                 if (scanner.Row.Error is not null || scanner.KeysPassed > page.Count + MaxDeletedKeys)
                     return false;
                 if (step == ScanStopReason.Row && !TryAdd(page, RequestKeyOf(scanner), scanner.Row.Value!))

@@ -35,8 +35,11 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
         foreach (var part in PartsIn(region, after: _pausedAt))
         {
             using var scanner = OpenScanner(snapshot, part, Request.KeyOnly, Request.Limit - (uint)page.Count);
-            while (page.Count < Request.Limit && scanner.MoveNext(maxKeys: 1) is not ScanStopReason.End and var step)
+            while (page.Count < Request.Limit)
             {
+                var step = scanner.MoveNext(maxKeys: 1);
+                if (step == ScanStopReason.End)
+                    break;
                 if (step == ScanStopReason.Row && !TryTake(page, scanner))
                     return;
                 if (!IsTimeUp(scanner, sliceEnd, clock))

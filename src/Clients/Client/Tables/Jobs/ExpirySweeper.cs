@@ -55,7 +55,7 @@ internal sealed partial class ExpirySweeper(ITransactionClient transactions, Tab
     public async Task<long> SweepAsync(CancellationToken cancellation)
     {
         var job = new TableJob(transactions, table.Name, progress: null, cancellation);
-        if (await FindExpiryAsync(job).ConfigureAwait(false) is not var (declared, now))
+        if (await FindExpiryAsync(job).ConfigureAwait(false) is not (var declared, var now))
             return 0;
         var map = await job.ReadMapAsync(table).ConfigureAwait(false);
         var byExpiry = map.RequireReady(declared);
