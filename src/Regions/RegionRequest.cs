@@ -404,7 +404,7 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
 }
 
 /// <summary>What a <see cref="LatchedRequest"/> wants to do after it has decided.</summary>
-internal abstract record LatchedDecision
+internal closed record LatchedDecision
 {
     /// <param name="Mutations">Empty if the step has nothing to write.</param>
     /// <param name="Bytes">The total size of keys and values.</param>

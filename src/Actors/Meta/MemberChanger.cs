@@ -277,6 +277,6 @@ internal sealed class MemberChanger(
                 change.Changes.Changes.Select(c => $"{c.ChangeType} of member {c.Peer.Id}")
             ),
             MetaConfChangeStep.Transfer transfer => $"transfer of the leadership to member {transfer.To}",
-            _ => "record that a member has left or has been replaced",
+            MetaConfChangeStep.Record => "record that a member has left or has been replaced",
         };
 }

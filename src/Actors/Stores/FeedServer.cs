@@ -18,7 +18,7 @@ namespace TiKvActors.Actors.Stores;
 /// <summary>
 /// The messages with which a client's stream uses <c>/user/tikv/store/feeds</c>. They don't leave the process.
 /// </summary>
-internal abstract record FeedMessage(IFeedClient Client)
+internal closed record FeedMessage(IFeedClient Client)
 {
     public sealed record Open(IFeedClient Client) : FeedMessage(Client);
 

@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.Membership;
 
 /// <summary>What a node with an empty directory does next.</summary>
-internal abstract record DiscoveryResult
+internal closed record DiscoveryResult
 {
     public sealed record Wait(string Reason) : DiscoveryResult;
 

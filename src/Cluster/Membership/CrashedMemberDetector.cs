@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.Membership;
 
 /// <summary>An action that <see cref="CrashedMemberDetector"/> requests.</summary>
-internal abstract record CrashedMemberAction(SystemAddress Member)
+internal closed record CrashedMemberAction(SystemAddress Member)
 {
     /// <summary>Determine whether the member's process still listens. The result must always be reported.</summary>
     public sealed record Probe(SystemAddress Member) : CrashedMemberAction(Member);

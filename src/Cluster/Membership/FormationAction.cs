@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.Membership;
 
 /// <summary>An action that <see cref="ClusterFormation"/> requests.</summary>
-internal abstract record FormationAction
+internal closed record FormationAction
 {
     /// <summary>
     /// Read the record of the newest incarnation with a linearizable read. The result must always be reported, even if

@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.Membership;
 
 /// <summary>An action that <see cref="ClusterJoin"/> requests.</summary>
-internal abstract record JoinAction
+internal closed record JoinAction
 {
     /// <summary>Resolve the service to the join list. The result must always be reported.</summary>
     public sealed record Discover(string Service) : JoinAction;

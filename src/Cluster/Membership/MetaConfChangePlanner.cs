@@ -42,7 +42,7 @@ internal sealed record MetaLeaderView(
 }
 
 /// <summary>A step that brings the configuration closer to the member table.</summary>
-internal abstract record MetaConfChangeStep
+internal closed record MetaConfChangeStep
 {
     public sealed record Change(ChangePeerV2Request Changes) : MetaConfChangeStep;
 

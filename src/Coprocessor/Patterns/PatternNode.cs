@@ -17,7 +17,7 @@ internal enum Anchors : byte
 /// <param name="CanBeEmpty">True if the node can match without taking a character.</param>
 /// <param name="Height">The number of levels below the node.</param>
 /// <param name="Copies">The number of copies of the most repeated part after counted repetitions are expanded.</param>
-internal abstract record PatternNode(bool CanBeEmpty, int Height = 0, int Copies = 1)
+internal closed record PatternNode(bool CanBeEmpty, int Height = 0, int Copies = 1)
 {
     internal sealed record Character(CharacterSet Set) : PatternNode(CanBeEmpty: false);
 

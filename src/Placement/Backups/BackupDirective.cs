@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Placement.Backups;
 
 /// <summary>A backup task that PD assigns to its node.</summary>
-internal abstract record BackupDirective;
+internal closed record BackupDirective;
 
 /// <summary>
 /// Asks for one attempt to make or resume a backup. The node reports <see cref="BackupEnded"/> in any case.

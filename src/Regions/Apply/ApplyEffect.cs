@@ -8,7 +8,7 @@ using TiKvActors.Protocol.RaftServerpb;
 namespace TiKvActors.Regions.Apply;
 
 /// <summary>The effect of an entry beyond writing data. The peer acts on it once the batch is written.</summary>
-internal abstract record ApplyEffect(ulong Index)
+internal closed record ApplyEffect(ulong Index)
 {
     /// <summary>The command was refused by every replica alike; nothing was written.</summary>
     internal sealed record Refused(ulong Index, Error Error) : ApplyEffect(Index);

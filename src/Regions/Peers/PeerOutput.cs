@@ -193,7 +193,7 @@ internal sealed record TruncateLogTask(RaftTruncated Snapshot, long SequenceNr);
 
 internal readonly record struct LogReadTask(LogReadRequest Read, long FromSequenceNr, long ToSequenceNr);
 
-internal abstract record SplitOrMergeResult;
+internal closed record SplitOrMergeResult;
 
 /// <param name="Region">The region after the merge.</param>
 /// <param name="Source">The region that was merged into it. Its peer on this store has to end.</param>

@@ -1,7 +1,7 @@
 namespace TiKvActors.Client.Queues;
 
 /// <summary>What can happen to the record of an id.</summary>
-internal abstract record JobEvent
+internal closed record JobEvent
 {
     public sealed record Enqueue(JobRecord Job) : JobEvent;
 
@@ -19,7 +19,7 @@ internal abstract record JobEvent
     public sealed record Admit(DateTimeOffset From) : JobEvent;
 
     /// <summary>The events of an attempt. They have no effect once the job has another claim.</summary>
-    public abstract record Claimed(ulong Claim) : JobEvent;
+    public closed record Claimed(ulong Claim) : JobEvent;
 
     public sealed record Renew(ulong Claim, DateTimeOffset LeaseEnd) : Claimed(Claim);
 

@@ -4,7 +4,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>The messages that peers send to their store.</summary>
-internal abstract record StoreMessage
+internal closed record StoreMessage
 {
     /// <summary>Sent by a peer that has a message for a store without a link.</summary>
     public sealed record LinkNeeded(ulong StoreId) : StoreMessage;

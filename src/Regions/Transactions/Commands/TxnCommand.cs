@@ -38,7 +38,7 @@ internal abstract class TxnCommand
     public abstract TxnDecision Decide(MvccReader reader, Region region);
 }
 
-internal abstract record TxnDecision
+internal closed record TxnDecision
 {
     /// <summary>
     /// Responds once <paramref name="Writes"/> are committed in the log, or immediately if there are none.
