@@ -2,12 +2,15 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using System.Text.Json.Serialization;
+using System.Threading.Channels;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Time.Testing;
 using TiKvActors.Client;
 using TiKvActors.Client.Tables;
+using TiKvActors.Hosting;
 
 namespace TiKvActors.Akka.Tests;
 
@@ -15,8 +18,6 @@ namespace TiKvActors.Akka.Tests;
 [Collection(nameof(SharedCluster))]
 public sealed class WorkerTests(SharedCluster shared) : IDisposable
 {
-    private static readonly TimeSpan _timeout = Application.Timeout;
-
     private readonly TikvQueue<Mail> _queue = new($"{Guid.NewGuid()}");
     private readonly List<IHost> _hosts = [];
 
@@ -52,54 +53,6 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
     }
 
     [Fact]
-    public async Task Job_outlasts_its_lease_and_loses_it_when_it_is_cancelled()
-    {
-        var started = new TaskCompletionSource<(TikvJob<Mail>, CancellationToken)>();
-        await StartAsync(
-            (job, token) =>
-                started.TrySetResult((job, token)) ? Task.Delay(Timeout.Infinite, token) : Task.CompletedTask,
-            options => options.LeaseDuration = TimeSpan.FromSeconds(3)
-        );
-        await EnqueueAsync("a");
-        var (job, token) = await started.Task.WaitAsync(_timeout);
-
-        await Task.Delay(TimeSpan.FromSeconds(5));
-        Assert.False(token.IsCancellationRequested);
-        Assert.Equal(1, (await _queue.GetStatusAsync(Transactions)).Running);
-
-        Assert.True(await Transactions.RunAsync(transaction => _queue.CancelAsync(transaction, "a")));
-        await Assert.ThrowsAsync<JobLostException>(() => job.CompleteAsync(t => t.PutAsync(_queue.Name, "")));
-        await Eventually.TrueAsync(() => token.IsCancellationRequested, "the handler is cancelled");
-        Assert.Null(await Transactions.GetAsync(_queue.Name));
-    }
-
-    [Fact]
-    public async Task Completion_that_retries_for_longer_than_the_lease_keeps_its_job()
-    {
-        var lease = TimeSpan.FromSeconds(3);
-        var completed = new TaskCompletionSource<int>();
-        await StartAsync(HandleAsync, options => options.LeaseDuration = lease);
-        await EnqueueAsync("a");
-
-        Assert.Equal(1, await completed.Task.WaitAsync(_timeout));
-
-        async Task HandleAsync(TikvJob<Mail> job, CancellationToken cancellationToken)
-        {
-            var watch = Stopwatch.StartNew();
-            await job.CompleteAsync(LoseForAWhileAsync, null, cancellationToken);
-            completed.SetResult(job.Attempt);
-
-            async Task LoseForAWhileAsync(ITransaction transaction)
-            {
-                var key = new TupleKey(_queue.Name, Guid.NewGuid());
-                await transaction.GetAsync(key, cancellationToken);
-                if (job.Attempt == 1 && watch.Elapsed < 1.5 * lease)
-                    await Transactions.RunAsync(other => other.PutAsync(key, ""), null, cancellationToken);
-            }
-        }
-    }
-
-    [Fact]
     public async Task Shutdown_hands_a_job_back_without_counting_its_attempt()
     {
         var attempts = new ConcurrentQueue<int>();
@@ -124,27 +77,6 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
             attempts.Enqueue(job.Attempt);
             await Task.Delay(Timeout.Infinite, cancellationToken)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-    }
-
-    [Fact]
-    public async Task Locked_job_does_not_block_later_ones()
-    {
-        var done = new ConcurrentQueue<string>();
-        await EnqueueAsync("locked");
-        await using var slow = await Transactions.BeginAsync(new() { Pessimistic = true });
-        Assert.False(await _queue.EnqueueAsync(slow, new(""), new() { Id = "locked" }));
-        await StartAsync(NoteAsync, options => options.Concurrency = 1);
-        await EnqueueAsync("later");
-
-        await Eventually.TrueAsync(() => done.Contains("later"), "the later job has run");
-        await slow.CommitAsync();
-        await Eventually.TrueAsync(() => done.Contains("locked"), "the locked job has run");
-
-        Task NoteAsync(TikvJob<Mail> job, CancellationToken cancellationToken)
-        {
-            done.Enqueue(job.Id);
-            return Task.CompletedTask;
         }
     }
 
@@ -187,26 +119,58 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
     }
 
     [Fact]
-    public async Task Reminder_enqueues_its_successor_and_never_starts_early()
+    public async Task Jobs_and_records_follow_the_clock_of_an_application_under_test()
     {
-        var delay = TimeSpan.FromMilliseconds(300);
-        var starts = new ConcurrentQueue<DateTimeOffset>();
-        var keys = new HashSet<string>();
-        await StartAsync(RemindAsync);
-        var first = (await shared.Cluster.Client.GetClockAsync()).Time + delay;
-        await Transactions.RunAsync(t => _queue.EnqueueAsync(t, new("ada"), new() { Id = "tick", At = first }));
+        var cluster = shared.Cluster;
+        var queue = _queue;
+        var mail = new Mail("ada");
+        var sessions = new TikvTable<Session, int>("session", session => session.Id);
+        sessions.Expiry(session => session.Expires);
+        var started = Channel.CreateUnbounded<TikvJob<Mail>>();
+        using var mayEnd = new SemaphoreSlim(0);
+        var builder = new HostApplicationBuilder(new HostApplicationBuilderSettings { DisableDefaults = true });
+        builder.Services.AddTikvClient("").AddSingleton<Handle>(HandleAsync).AddTikvWorker<Mail, Handler>(queue);
+        builder.Services.AddTikvRecurringJob(queue, "yearly", "0 0 1 1 *", TimeZoneInfo.Utc, mail);
+        // begin
+        var time = new FakeTimeProvider();
+        builder.Services.AddSingleton<TimeProvider>(time).UseTikvTestCluster(cluster);
+        using var app = builder.Build();
+        await app.StartAsync();
+        var transactions = app.Services.GetRequiredService<ITikvClient>().Transactions;
+        await transactions.RunAsync(txn => queue.EnqueueAsync(txn, mail, new() { Delay = TimeSpan.FromDays(30) }));
+        time.Advance(TimeSpan.FromDays(30));
+        // end
+        var delayed = await NextAsync();
 
-        await Eventually.TrueAsync(() => starts.Count == 3, "three reminders");
-        // PD's timestamps advance in steps.
-        var step = TimeSpan.FromMilliseconds(100);
-        Assert.All(starts.Index(), start => Assert.True(start.Item > first + (start.Index * (delay - step)) - step));
+        var tomorrow = time.GetUtcNow().AddDays(1);
+        await transactions.RunAsync(txn => sessions.PutAsync(txn, new(1, tomorrow)));
+        await transactions.RunAsync(txn => queue.EnqueueAsync(txn, mail, new() { Id = "at", At = tomorrow }));
+        time.SetUtcNow(tomorrow.AddTicks(-1));
+        var stored = KeyRange.Prefix(new TupleKey("table:session", "record"));
+        Assert.Equal(1, await transactions.CountAsync(stored));
+        Assert.NotNull(await sessions.GetAsync(transactions, 1));
+        // The running job keeps its lease.
+        Assert.True(await queue.GetStatusAsync(transactions) is { Backlog: 0, Scheduled: 1, Running: 1 });
+        time.SetUtcNow(tomorrow);
+        Assert.Null(await sessions.GetAsync(transactions, 1));
+        Assert.Equal("at", (await NextAsync()).Id);
+        await Eventually.TrueAsync(async () => await transactions.CountAsync(stored) == 0, "the record is deleted");
 
-        Task RemindAsync(TikvJob<Mail> job, CancellationToken cancellationToken)
+        delayed.Snooze(TimeSpan.FromDays(7));
+        mayEnd.Release(4);
+        await Eventually.TrueAsync(async () => (await queue.GetStatusAsync(transactions)).Scheduled == 1, "a snooze");
+        time.Advance(TimeSpan.FromDays(7));
+        Assert.Equal(delayed.Id, (await NextAsync()).Id);
+        time.Advance(TimeSpan.FromDays(365));
+        Assert.Equal("yearly@2001-01-01T00:00:00Z", (await NextAsync()).Id);
+        await app.StopAsync();
+
+        Task<TikvJob<Mail>> NextAsync() => started.Reader.ReadAsync().AsTask().WaitAsync(Application.Timeout);
+
+        async Task HandleAsync(TikvJob<Mail> job, CancellationToken cancellationToken)
         {
-            Assert.True(keys.Add(job.IdempotencyKey));
-            starts.Enqueue(DateTimeOffset.UtcNow);
-            var next = new JobOptions { Id = job.Id, Delay = starts.Count < 3 ? delay : TimeSpan.FromDays(1) };
-            return job.CompleteAsync(t => _queue.EnqueueAsync(t, job.Value, next), null, cancellationToken);
+            await started.Writer.WriteAsync(job, cancellationToken);
+            await mayEnd.WaitAsync(cancellationToken);
         }
     }
 
@@ -282,35 +246,18 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
     }
 
     [Fact]
-    public async Task Health_check_is_degraded_until_a_pending_index_is_built()
-    {
-        var older = new TikvTable<Cart, int>($"{Guid.NewGuid()}", cart => cart.Id);
-        await Transactions.RunAsync(transaction => older.PutAsync(transaction, new Cart(1, IsPaid: true)));
-        var carts = new TikvTable<Cart, int>(older.Name, cart => cart.Id);
-        var byPayment = carts.Index("paid", cart => cart.IsPaid).Pending();
-        var host = await StartAsync(_ => { });
-        var transactions = host.Services.GetRequiredService<ITikvClient>().Transactions;
-        await transactions.RunAsync(transaction => carts.PutAsync(transaction, new Cart(2, IsPaid: false)));
-
-        var pending = await CheckAsync();
-        Assert.Equal(HealthStatus.Degraded, pending.Status);
-        Assert.Matches("paid.*BuildAsync", pending.Description);
-
-        await byPayment.BuildAsync(Transactions);
-        Assert.Equal(HealthStatus.Healthy, (await CheckAsync()).Status);
-        Assert.Equal(2, await byPayment.CountAsync(transactions));
-
-        async Task<HealthReportEntry> CheckAsync() => (await TestApplication.CheckHealthAsync(host)).Entries["tikv"];
-    }
-
-    [Fact]
-    public async Task Health_check_is_degraded_while_one_of_two_classes_of_a_queue_is_refused()
+    public async Task Health_check_names_a_pending_index_and_the_refused_one_of_two_classes_of_a_queue()
     {
         var host = await StartAsync(_ => { });
         var transactions = host.Services.GetRequiredService<ITikvClient>().Transactions;
         await transactions.RunAsync(transaction => _queue.EnqueueAsync(transaction, new("ada")));
         Assert.Equal(HealthStatus.Healthy, (await TestApplication.CheckHealthAsync(host)).Status);
 
+        var older = new TikvTable<Cart, int>($"{Guid.NewGuid()}", cart => cart.Id);
+        await Transactions.RunAsync(transaction => older.PutAsync(transaction, new Cart(1, IsPaid: true)));
+        var carts = new TikvTable<Cart, int>(older.Name, cart => cart.Id);
+        carts.Index("paid", cart => cart.IsPaid).Pending();
+        await transactions.RunAsync(transaction => carts.PutAsync(transaction, new Cart(2, IsPaid: false)));
         var other = new TikvQueue<Cart>(_queue.Name);
         await Assert.ThrowsAsync<TableDefinitionException>(() =>
             transactions.RunAsync(transaction => other.EnqueueAsync(transaction, new(1, IsPaid: true)))
@@ -318,8 +265,8 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
 
         var health = (await TestApplication.CheckHealthAsync(host)).Entries["tikv"];
         Assert.Equal(HealthStatus.Degraded, health.Status);
-        Assert.Contains(nameof(Cart), health.Description);
-        GC.KeepAlive(other);
+        Assert.Matches($"paid.*BuildAsync.*\n.*{nameof(Cart)}", health.Description);
+        GC.KeepAlive((other, carts));
     }
 
     [Fact]
@@ -339,8 +286,9 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
         listener.Start();
         var host = await StartAsync(_ => { });
         var transactions = host.Services.GetRequiredService<ITikvClient>().Transactions;
+        // With a sequence, the queue is created in the format that a pause needs. A later change would wait for leases.
         using (var aborted = await transactions.BeginAsync())
-            await _queue.EnqueueAsync(aborted, new("never"));
+            await _queue.EnqueueAsync(aborted, new("never"), new() { Sequence = "a" });
         await transactions.RunAsync(async transaction =>
         {
             await _queue.EnqueueAsync(transaction, new("ada"));

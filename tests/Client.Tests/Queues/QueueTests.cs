@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Logging.Abstractions;
 using TiKvActors.Client.Queues;
 using TiKvActors.Client.Tests.Tables;
 using TiKvActors.Protocol;
@@ -6,7 +5,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tests.Queues;
 
-/// <summary>Tests the transactions of a queue. WorkerTests in Akka.Tests has real workers.</summary>
+/// <summary>Tests the transactions of a queue. WorkerTests has real workers.</summary>
 public sealed class QueueTests : TableTestBase
 {
     private static readonly TimeSpan _lease = TimeSpan.FromSeconds(30);
@@ -97,7 +96,8 @@ public sealed class QueueTests : TableTestBase
         Time.Run(async () =>
         {
             await EnqueueAsync("late", TimeSpan.FromMinutes(5));
-            await EnqueueAsync("soon", TimeSpan.FromMinutes(1));
+            var soon = new JobOptions { Id = "soon", At = Time.GetUtcNow().AddMinutes(1) };
+            await Client.RunAsync(transaction => _queue.EnqueueAsync(transaction, new("soon"), soon));
             await EnqueueAsync("never", TimeSpan.MaxValue);
             var (none, untilNext, _) = await ClaimAsync(Client);
             Assert.Empty(none);
@@ -123,6 +123,8 @@ public sealed class QueueTests : TableTestBase
 
             await EnqueueAsync("later");
             Assert.Equal("later", Assert.Single((await ClaimAsync(Client, limit: 1)).Jobs).Id);
+            // The end of a lock wakes no worker, so it must look again soon.
+            Assert.True((await ClaimAsync(Client)).UntilNext < TimeSpan.FromSeconds(1));
         });
 
     [Theory]
@@ -217,7 +219,6 @@ public sealed class QueueTests : TableTestBase
             Assert.Equal("b", Assert.Single(await ClaimAsync()).Id);
         });
 
-    /// <summary>In Zurich, 2:30 is missing on 28 March 2027, and occurs twice on 31 October.</summary>
     [Theory]
     [InlineData("cancel")]
     [InlineData("expire")]
@@ -314,38 +315,6 @@ public sealed class QueueTests : TableTestBase
             await _queue.PauseAsync(Client);
             Assert.Contains("is paused", (await _queue.GetStatusAsync(Client)).FindProblem("mail"));
         });
-
-    [Fact]
-    public async Task Worker_that_stops_during_a_claim_awaits_it_and_hands_its_job_back()
-    {
-        var cluster = new FakeCluster { Time = TimeProvider.System };
-        await using var client = await cluster.ConnectAsync();
-        await client.Transactions.RunAsync(transaction => _queue.EnqueueAsync(transaction, new("a")));
-        using var stopping = new CancellationTokenSource();
-        bool? wasAbandoned = null;
-        cluster.OnKv = async (_, request, _, attempt) =>
-        {
-            if (request is not PrewriteRequest)
-                return null;
-            cluster.OnKv = null;
-            await stopping.CancelAsync();
-            wasAbandoned = attempt.IsCancellationRequested;
-            return null;
-        };
-        var context = new WorkerContext(
-            client.Transactions,
-            _queue.Store,
-            new(),
-            (_, _) => Task.FromResult<TimeSpan?>(null),
-            NullLogger.Instance
-        );
-
-        await new QueueWorker(client, context).RunAsync(stopping.Token);
-
-        Assert.False(wasAbandoned);
-        var claim = await ClaimAsync(client.Transactions);
-        Assert.Equal(1, Assert.Single(claim.Jobs).Attempts);
-    }
 
     [Theory]
     [InlineData(1, 0, 5)]

@@ -1,29 +1,43 @@
 using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Time.Testing;
 using TiKvActors.Client.Queues;
+using TiKvActors.Client.Tables;
+using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tests.Queues;
 
-/// <summary>Tests how attempts end, with a fake cluster in real time.</summary>
+/// <summary>Tests how attempts end. The tests skip long waits, and a ticker ends the client's short pauses.</summary>
 public sealed class WorkerTests : IAsyncLifetime
 {
     private readonly TikvQueue<string> _queue = new("mail");
+    private readonly TikvWorkerOptions _longLease = new() { LeaseDuration = TimeSpan.FromMinutes(3) };
     private readonly CancellationTokenSource _stopping = new();
     private readonly TaskCompletionSource _never = new();
-    private readonly ConcurrentQueue<string> _started = [];
+    private readonly ConcurrentQueue<(TikvJob<string> Job, CancellationToken Token)> _started = [];
+    private readonly FakeTimeProvider _time = new();
+    private readonly FakeCluster _cluster = new();
+    private Timer _ticker = null!;
+    private int _hanging;
     private TikvClient _client = null!;
     private Task _running = Task.CompletedTask;
 
     private ITransactionClient Transactions => _client.Transactions;
 
-    public async ValueTask InitializeAsync() =>
-        _client = await new FakeCluster { Time = TimeProvider.System }.ConnectAsync();
+    public async ValueTask InitializeAsync()
+    {
+        var tick = TimeSpan.FromMilliseconds(10);
+        _ticker = new Timer(_ => _time.Advance(tick), null, tick, tick);
+        _cluster.Time = _time;
+        _client = await _cluster.ConnectAsync(callTimeout: TimeSpan.FromMinutes(10));
+    }
 
     public async ValueTask DisposeAsync()
     {
         _never.TrySetResult();
         await StopAsync();
         await _client.DisposeAsync();
+        await _ticker.DisposeAsync();
         _stopping.Dispose();
     }
 
@@ -31,9 +45,7 @@ public sealed class WorkerTests : IAsyncLifetime
     public async Task Handler_that_finishes_after_a_shutdown_has_begun_completes_its_job()
     {
         await EnqueueAsync("a");
-        Start(new(), (_, _) =>
-            Task.Delay(Timeout.Infinite, _stopping.Token).ContinueWith(_ => { }, TaskScheduler.Default)
-        );
+        Start(new(), (_, _) => _never.Task.WaitAsync(_stopping.Token).ContinueWith(_ => { }, TaskScheduler.Default));
         await Eventually.TrueAsync(() => !_started.IsEmpty, "the job has started");
         await StopAsync();
         Assert.Null(await _queue.GetAsync(Transactions, "a"));
@@ -44,15 +56,20 @@ public sealed class WorkerTests : IAsyncLifetime
     {
         foreach (var id in new[] { "a", "b", "c", "d", "e" })
             await EnqueueAsync(id);
-        Start(
-            new()
-            {
-                Concurrency = 2,
-                MaxAttempts = 1,
-                Timeout = TimeSpan.FromMilliseconds(500),
-            },
-            HangAsync
+        var options = _longLease with { Concurrency = 2, MaxAttempts = 1, Timeout = TimeSpan.FromSeconds(30) };
+        Start(options, (job, _) =>
+            job.Id is "a" or "c"
+                ? HangAsync()
+                : job.CompleteAsync(_ => HangAsync(), new() { Pessimistic = true }, CancellationToken.None)
         );
+
+        foreach (var count in new[] { 2, 4 })
+        {
+            await Eventually.TrueAsync(() => _hanging >= count, "two more handlers hang");
+            _time.Advance(options.Timeout);
+            await Eventually.TrueAsync(() => _started.ElementAt(count - 1).Token.IsCancellationRequested, "a timeout");
+            _time.Advance(TimeSpan.FromSeconds(5));
+        }
 
         await Eventually.TrueAsync(
             async () => (await _queue.GetStatusAsync(Transactions)).DeadLetters == 4,
@@ -61,12 +78,7 @@ public sealed class WorkerTests : IAsyncLifetime
         Assert.Contains("ignored its token after its timeout", (await _queue.GetAsync(Transactions, "a"))!.Error);
         Assert.Equal(JobState.Waiting, (await _queue.GetAsync(Transactions, "e"))!.State);
         _never.SetResult();
-        await Eventually.TrueAsync(() => _started.Contains("e"), "the last job has started");
-
-        Task HangAsync(TikvJob<string> job, CancellationToken cancellationToken) =>
-            job.Id is "a" or "c"
-                ? _never.Task
-                : job.CompleteAsync(_ => _never.Task, new() { Pessimistic = true }, CancellationToken.None);
+        await Eventually.TrueAsync(() => _started.Count == 5, "the last job has started");
     }
 
     [Fact]
@@ -77,7 +89,10 @@ public sealed class WorkerTests : IAsyncLifetime
             await EnqueueAsync(id);
         Start(new() { Concurrency = ids.Length }, (_, _) => _never.Task);
         await Eventually.TrueAsync(() => _started.Count == ids.Length, "all jobs have started");
-        await EnqueueAsync("followed");
+        // The first successor changes the queue's definition, which waits for its leases.
+        var following = EnqueueAsync("followed");
+        _time.Advance(DefinitionLease.Term);
+        await following;
         await Transactions.RunAsync(t => _queue.CancelAsync(t, "cancelled"));
         await using var slow = await Transactions.BeginAsync(new() { Pessimistic = true });
         await _queue.CancelAsync(slow, "locked");
@@ -87,36 +102,62 @@ public sealed class WorkerTests : IAsyncLifetime
         await UntilRemainAsync("locked");
         slow.RollBack();
         await UntilRemainAsync();
-        Assert.Equal(ids.Append("followed").Order(), _started.Order());
+        Assert.Equal(ids.Append("followed").Order(), _started.Select(one => one.Job.Id).Order());
 
-        Task UntilRemainAsync(params string[] expected)
-        {
-            List<JobRecord> jobs = [];
-            return Eventually.TrueAsync(
-                async () =>
-                {
-                    jobs = await _queue.Store.Table.Jobs.ScanAsync(Transactions).ToListAsync();
-                    return jobs.Select(job => job.Id).SequenceEqual(expected);
-                },
-                () => $"only [{string.Join(", ", expected)}] remain, but there are {string.Join(", ", jobs)}"
+        Task UntilRemainAsync(params string[] expected) =>
+            Eventually.TrueAsync(
+                async () => (await ReadJobsAsync()).Select(job => job.Id).SequenceEqual(expected),
+                $"only [{string.Join(", ", expected)}] remain"
             );
-        }
+
+        ValueTask<List<JobRecord>> ReadJobsAsync() => _queue.Store.Table.Jobs.ScanAsync(Transactions).ToListAsync();
     }
 
     [Fact]
-    public async Task Completion_may_take_longer_than_the_lease()
+    public async Task Job_outlasts_its_lease_and_loses_it_when_it_is_cancelled()
+    {
+        await OutlastLeaseAsync((_, _) => HangAsync());
+        var (job, token) = Assert.Single(_started);
+        Assert.False(token.IsCancellationRequested);
+
+        Assert.True(await Transactions.RunAsync(t => _queue.CancelAsync(t, "a")));
+        await Assert.ThrowsAsync<JobLostException>(() => job.CompleteAsync(t => t.PutAsync("key", "")));
+        Assert.Null(await Transactions.GetAsync("key"));
+        _time.Advance(_longLease.RenewalInterval);
+        await Eventually.TrueAsync(() => token.IsCancellationRequested, "the handler is cancelled");
+    }
+
+    [Fact]
+    public async Task Completion_outlasts_its_lease_and_keeps_its_job_when_it_runs_again()
+    {
+        await OutlastLeaseAsync((job, _) => job.CompleteAsync(t => Task.WhenAll(t.GetAsync("key"), HangAsync())));
+        await Transactions.RunAsync(t => t.DeleteAsync("key"));
+        _never.SetResult();
+
+        await Eventually.TrueAsync(async () => await Transactions.CountAsync(KeyRange.All) == 1, "only a definition");
+        Assert.Equal((1, 2), (_started.Count, _hanging));
+    }
+
+    [Fact]
+    public async Task Worker_that_stops_during_a_claim_awaits_it_and_hands_its_job_back()
     {
         await EnqueueAsync("a");
-        var lease = TimeSpan.FromSeconds(3);
-        Start(new() { LeaseDuration = lease }, (job, token) =>
-            job.CompleteAsync(_ => Task.Delay(2 * lease, token), null, token)
-        );
+        bool? wasAbandoned = null;
+        _cluster.OnKv = async (_, request, _, attempt) =>
+        {
+            if (request is not PrewriteRequest)
+                return null;
+            _cluster.OnKv = null;
+            await _stopping.CancelAsync();
+            wasAbandoned = attempt.IsCancellationRequested;
+            return null;
+        };
 
-        await Eventually.TrueAsync(
-            async () => await Transactions.CountAsync(KeyRange.All) == 1,
-            "only the definition is left"
-        );
-        Assert.Single(_started);
+        Start(new(), (_, _) => Task.CompletedTask);
+        await _running;
+
+        Assert.False(wasAbandoned);
+        Assert.True(await _queue.GetAsync(Transactions, "a") is { State: JobState.Waiting, Attempts: 0 });
     }
 
     [Fact]
@@ -137,6 +178,29 @@ public sealed class WorkerTests : IAsyncLifetime
     private Task<bool> EnqueueAsync(string id) =>
         Transactions.RunAsync(t => _queue.EnqueueAsync(t, id, new() { Id = id }));
 
+    /// <summary>Starts a job whose handler hangs, and lets two of its leases pass.</summary>
+    private async Task OutlastLeaseAsync(Func<TikvJob<string>, CancellationToken, Task> handle)
+    {
+        await EnqueueAsync("a");
+        Start(_longLease, handle);
+        await Eventually.TrueAsync(() => _hanging == 1, "the handler hangs");
+        for (var renewal = 0; renewal < 6; renewal++)
+        {
+            var before = await ReadAllAsync();
+            _time.Advance(_longLease.RenewalInterval);
+            await Eventually.TrueAsync(async () => !before.SequenceEqual(await ReadAllAsync()), "a renewal is stored");
+        }
+
+        ValueTask<List<TikvBytes>> ReadAllAsync() =>
+            Transactions.ScanAsync(KeyRange.All).Select(pair => (TikvBytes)pair.Value).ToListAsync();
+    }
+
+    private Task HangAsync()
+    {
+        Interlocked.Increment(ref _hanging);
+        return _never.Task;
+    }
+
     private async Task StopAsync()
     {
         await _stopping.CancelAsync();
@@ -153,8 +217,9 @@ public sealed class WorkerTests : IAsyncLifetime
 
         async Task<TimeSpan?> HandleAsync(JobAttempt attempt, CancellationToken cancellationToken)
         {
-            _started.Enqueue(attempt.Job.Id);
-            await handle(new(attempt, attempt.Job.Id), cancellationToken);
+            var job = new TikvJob<string>(attempt, attempt.Job.Id);
+            _started.Enqueue((job, cancellationToken));
+            await handle(job, cancellationToken);
             return null;
         }
     }
