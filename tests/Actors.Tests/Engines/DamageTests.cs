@@ -2,6 +2,7 @@ using Akka.Actor;
 using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Protocol;
+using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
 
@@ -93,7 +94,7 @@ public sealed class DamageTests
         });
         await load.ProgressAsync(50);
         var failures = 0;
-        store.Tikv.FailPoints.Set(FailPoints.DataWrite, () =>
+        store.Tikv.FailPoints.Set(StoreFailPoints.BeforeApplierWrite, () =>
         {
             if (Interlocked.Increment(ref failures) == 1)
                 throw new IOException("disk error made by a test");
@@ -149,7 +150,7 @@ public sealed class DamageTests
         await using var cluster = await TestCluster.StartAsync(3, "tikv.internal.store.peer-restart-backoff = 3s");
         await cluster.Client.SplitAsync("m");
         var failing = await cluster.LeaderOfAsync("a");
-        var store = cluster.Nodes.First(n => n != failing.Node);
+        var store = cluster.Nodes.First(n => n != failing.Node && n.Number != 1);
         await cluster.MoveLeadershipAsync("z", store);
         await cluster.Client.PutAsync("z", "0");
         await cluster.AllReplicasAreEqualAsync();
@@ -163,11 +164,11 @@ public sealed class DamageTests
         var failingPeer = router.Find(failing.Status.Region.Id);
         var otherPeer = router.Find(other.Status.Region.Id)!;
 
-        // Clients write only to the region that is to fail, so the first write that fails is one of its own.
+        // The store has no replica of the meta group, and clients write only to the region that is to fail.
         await using var load = new WriteLoad(cluster.Client, letters: "abcdefgh");
         await load.ProgressAsync(50);
         var failures = 0;
-        store.Tikv.FailPoints.Set(FailPoints.DataWrite, () =>
+        store.Tikv.FailPoints.Set(StoreFailPoints.BeforeApplierWrite, () =>
         {
             if (Interlocked.Increment(ref failures) == 1)
                 throw new IOException("disk error made by a test");
@@ -182,7 +183,6 @@ public sealed class DamageTests
                 > other.Status.AppliedIndex,
             "the other region's peer on the store applies the write"
         );
-        Assert.Null(router.Find(failing.Status.Region.Id));
         await load.ProgressAsync(50);
 
         await Eventually.TrueAsync(

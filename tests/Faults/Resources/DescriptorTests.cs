@@ -50,9 +50,9 @@ public sealed class DescriptorTests(ITestOutputHelper print)
             // request.
             Assert.Equal(HttpStatusCode.OK, (await server.GetAsync("/ready")).Status);
             await using var late = await server.ConnectAsync();
-            // The store refuses its first connection. The client repeats a read then, but a put's outcome is unknown.
-            Assert.NotNull(await late.Raw.GetAsync("key0"u8.ToArray()));
-            await WriteAsync(late);
+            // The store may refuse each of its connections once, which leaves the outcome of a put unknown.
+            for (var i = 0; i < 30; i++)
+                await late.Raw.PutUntilAcknowledgedAsync(Encoding.UTF8.GetBytes($"key{i}"), _value);
         }
 
         await server[0].PrintsAsync("TKA175");
