@@ -7,7 +7,7 @@ internal sealed class QueueTable
 {
     public const string Prefix = "queue:";
 
-    /// <summary>Each job has three keys, and a commit in one phase can have 128 by default.</summary>
+    /// <summary>Each job has three keys, so a batch has at most 128.</summary>
     public const int MaxBatchJobs = 42;
 
     public QueueTable(string name, JobClass? jobClass)
