@@ -1,4 +1,8 @@
 using TiKvActors.Simulation.Stores;
+using Xunit.Sdk;
+using Xunit.v3;
+
+[assembly: Parallelization(Mode = ParallelMode.All)]
 
 namespace TiKvActors.Simulation;
 

@@ -42,7 +42,8 @@ public sealed class TestEnvironment
         foreach (var name in new[] { "no_proxy", "NO_PROXY" })
             Environment.SetEnvironmentVariable(name, $"127.0.0.1,localhost,{exempt}".TrimEnd(','));
 
-        // Child processes live for seconds. Profile-guided optimization and read-only code only slow down their start.
+        // Child processes live for seconds. Optimizing their code and keeping it read-only would only slow them down.
+        Environment.SetEnvironmentVariable("DOTNET_TC_CallCountThreshold", "0x4000");
         Environment.SetEnvironmentVariable("DOTNET_TieredPGO", "0");
         Environment.SetEnvironmentVariable("DOTNET_EnableWriteXorExecute", "0");
     }
