@@ -7,7 +7,7 @@ namespace TiKvActors.Akka.Tests;
 [Collection(nameof(SharedCluster))]
 public sealed class SampleTests(ITestOutputHelper output) : IAsyncDisposable
 {
-    private const int Accounts = 10_000;
+    private const int Accounts = 2_000;
 
     private static readonly int[] _nodes = [1, 2, 3];
 

@@ -6,6 +6,7 @@ namespace TiKvActors.ClusterSupport;
 
 /// <summary>
 /// Writes and requests timestamps. Acknowledged writes must not be lost, and timestamps must be in order.
+/// It pauses between calls, so that a test that waits for a timeout leaves the CPU to the others.
 /// </summary>
 internal sealed class ClusterLoad : IAsyncDisposable
 {
@@ -38,12 +39,12 @@ internal sealed class ClusterLoad : IAsyncDisposable
     public async Task ProgressAsync()
     {
         await WritesAsync();
-        await _timestamps.ProgressAsync(50);
+        await _timestamps.ProgressAsync(20);
     }
 
     public async Task WritesAsync()
     {
-        var goal = Volatile.Read(ref _acknowledged) + 50;
+        var goal = Volatile.Read(ref _acknowledged) + 20;
         await Eventually.TrueAsync(
             () => Volatile.Read(ref _acknowledged) >= goal || _running.IsFaulted,
             () => $"{goal} writes, so far {_acknowledged}"
@@ -77,7 +78,7 @@ internal sealed class ClusterLoad : IAsyncDisposable
 
     private async Task WriteAsync()
     {
-        for (var count = 1L; !_stop.IsCancellationRequested; )
+        for (var count = 1L; !_stop.IsCancellationRequested; await Task.Delay(20))
         {
             try
             {

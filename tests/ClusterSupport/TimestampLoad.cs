@@ -86,6 +86,7 @@ internal sealed class TimestampLoad : IAsyncDisposable
     {
         while (!_stop.IsCancellationRequested)
         {
+            await Task.Delay(10);
             var before = _order.Greatest;
             ulong timestamp;
             try

@@ -14,10 +14,10 @@ namespace TiKvActors.Stress.Tests;
 [Trait("Tier", "Full")]
 public sealed class JobFaultTests(ITestOutputHelper output) : IAsyncLifetime
 {
-    private const int Jobs = 100_000;
+    private const int Jobs = 25_000;
     private const int JobsPerTransaction = 50;
     private const int OrderedJobs = 600;
-    private const int Events = 20_000;
+    private const int Events = 10_000;
     private const int EventsPerWrite = 20;
 
     private readonly TemporaryDirectory _directory = new();

@@ -3,7 +3,7 @@ using System.Diagnostics;
 
 namespace TiKvActors.Support;
 
-/// <summary>Waits until a condition is true. Fails after a minute, with a description of what was awaited.</summary>
+/// <summary>Waits until a condition is true. Fails after three minutes, and says what it has waited for.</summary>
 internal static class Eventually
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(3);
@@ -35,7 +35,8 @@ internal static class Eventually
                 return found;
             if (watch.Elapsed > _timeout)
                 throw new TimeoutException($"timed out after {_timeout.TotalSeconds} s: {what()}");
-            await Task.Delay(10);
+            // A condition may cost a round of requests, so a long wait checks it less often.
+            await Task.Delay((int)Math.Clamp(watch.ElapsedMilliseconds / 10, 10, 1000));
         }
     }
 }

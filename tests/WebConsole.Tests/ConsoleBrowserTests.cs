@@ -24,7 +24,7 @@ public sealed class ConsoleBrowserTests
         using var end = new CancellationTokenSource();
         var load = Task.Run(async () =>
         {
-            for (var i = 0; !end.IsCancellationRequested; i++)
+            for (var i = 0; !end.IsCancellationRequested; i++, await Task.Delay(5))
                 await client.Raw.GetAsync(i % 10 == 0 ? "key:02:warm" : "key:07:hot");
         });
 

@@ -140,6 +140,8 @@ public sealed class NotesSampleTests : IAsyncDisposable
     {
         for (var note = 0; !end.IsCancellationRequested; note++)
         {
+            // The pause leaves the cores to the instances that start.
+            await Task.Delay(20, CancellationToken.None);
             try
             {
                 using var text = new StringContent($"text {note}");
@@ -150,8 +152,7 @@ public sealed class NotesSampleTests : IAsyncDisposable
             }
             catch (HttpRequestException)
             {
-                // The instance is down. The pause leaves the cores to it while it starts.
-                await Task.Delay(20, CancellationToken.None);
+                // The instance is down.
             }
         }
     }

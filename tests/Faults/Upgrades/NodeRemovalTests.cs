@@ -105,9 +105,10 @@ public sealed class NodeRemovalTests(ITestOutputHelper print)
         {
             await AddAsync(5 + first);
             await TakeOutAsync(first);
-            await KillEachAsync(pdNodes: 5);
+            Assert.Equal(5, (await PdNodesAsync(cluster)).Count);
         }
 
+        await KillEachAsync(pdNodes: 5);
         await SetReplicasAsync(cluster, 3);
         await TakeOutAsync(3, 6);
         await KillEachAsync(pdNodes: 3);

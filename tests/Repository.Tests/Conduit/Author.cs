@@ -56,6 +56,7 @@ internal sealed class Author(LoadBalancer balancer, string name)
             await CheckPageAsync("author", offset: 0, limit: 3);
             await DeleteAsync(PickArticle());
             Interlocked.Increment(ref _rounds);
+            await Task.Delay(LoadBalancer.ThinkTime, CancellationToken.None);
         }
     }
 

@@ -8,6 +8,9 @@ namespace TiKvActors.Repository.Tests.Conduit;
 /// <summary>Sends each request to a random instance, and never repeats one. Thread-safe.</summary>
 internal sealed class LoadBalancer
 {
+    /// <summary>The pause of a user between two rounds, which leaves the cores to the instances that start.</summary>
+    public static readonly TimeSpan ThinkTime = TimeSpan.FromMilliseconds(250);
+
     private readonly Lock _gate = new();
     private readonly List<Instance> _instances = [];
 

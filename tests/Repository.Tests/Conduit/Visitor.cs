@@ -34,6 +34,7 @@ internal sealed class Visitor(LoadBalancer balancer, string name)
             await CheckAsync(address);
             await CheckAsync(Addresses[Random.Shared.Next(Addresses.Count)]);
             Interlocked.Increment(ref _rounds);
+            await Task.Delay(LoadBalancer.ThinkTime, CancellationToken.None);
         }
     }
 
