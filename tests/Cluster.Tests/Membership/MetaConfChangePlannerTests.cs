@@ -423,8 +423,6 @@ public sealed class MetaConfChangePlannerTests
                     if (Alive.Contains(transfer.To) && Voters.Contains(transfer.To))
                         Leader = transfer.To;
                     return $"transfer to {transfer.To}";
-                case var other:
-                    throw new InvalidOperationException($"{other}");
             }
         }
 
