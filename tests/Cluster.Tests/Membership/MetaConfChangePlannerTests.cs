@@ -410,8 +410,6 @@ public sealed class MetaConfChangePlannerTests
             var from = decidedFrom ?? this;
             switch (from.Next())
             {
-                case null:
-                    return null;
                 case MetaConfChangeStep.Change when !from.Region.RegionEpoch.Equals(Region.RegionEpoch):
                     return "stale";
                 case MetaConfChangeStep.Change change:
@@ -423,6 +421,8 @@ public sealed class MetaConfChangePlannerTests
                     if (Alive.Contains(transfer.To) && Voters.Contains(transfer.To))
                         Leader = transfer.To;
                     return $"transfer to {transfer.To}";
+                default:
+                    return null;
             }
         }
 
