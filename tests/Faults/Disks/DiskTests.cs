@@ -56,21 +56,53 @@ public sealed class DiskTests
         await ReplicasAreEqualAsync(fs.Root, folder);
     }
 
-    [Fact, NeedsGcc]
-    [Trait("Tier", "Full")]
-    public async Task A_full_disk_refuses_writes_and_serves_reads_until_there_is_room()
-    {
-        using var fs = new FaultFs();
-        fs.Set($"quota write . {128 << 20}");
-        await FillAsync(fs.Root, fs.Environment, () => fs.Set());
-    }
-
     [Fact]
     [Trait("Tier", "Full")]
     public async Task A_full_tmpfs_refuses_writes_and_serves_reads_until_there_is_room()
     {
         using var disk = new Tmpfs("128m");
-        await FillAsync(disk.Path, null, () => disk.Resize("512m"));
+        using var folder = new TemporaryDirectory();
+        await using var playground = await StartAsync(
+            disk.Path,
+            folder,
+            "tikv.disk.reserve = 48 MiB, tikv.internal.disk.check-interval = 100ms",
+            environment: null
+        );
+        await using var tikv = await TikvClient.ConnectAsync(
+            playground.Endpoint,
+            new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(5) }
+        );
+        var client = tikv.Raw;
+        var value = new byte[64 << 10];
+        new Random(1).NextBytes(value);
+        var written = 0;
+        var refused = await RefusalAsync(() => client.PutAsync(Key(written), value), () => written++);
+        Assert.Contains(
+            "MiB free, less than the 48 MiB of tikv.disk.reserve",
+            refused.Message,
+            StringComparison.Ordinal
+        );
+        Assert.True(written > 100, $"{written} writes fitted");
+        for (var i = 0; i < written; i++)
+            Assert.Equal(value, await client.GetAsync(Key(i)));
+        await client.DeleteAsync(Key(0));
+        Assert.Null(await client.GetAsync(Key(0)));
+        // RocksDB may have freed some space by merging files, so the first swaps can still succeed.
+        var swapped = 0;
+        await RefusalAsync(
+            () => client.CompareAndSwapAsync(Encoding.UTF8.GetBytes($"swap{swapped}"), null, value),
+            () => swapped++
+        );
+
+        disk.Resize("512m");
+        await Eventually.TrueAsync(
+            () => Count(playground, "TKA113", "") >= Count(playground, "TKA112", ""),
+            () => $"room on every disk:\n{playground.Output}"
+        );
+        await client.PutAsync(Key(written), value);
+        Assert.Equal(value, await client.GetAsync(Key(written)));
+        Assert.Equal(0, Count(playground, SteppedDown, ""));
+        Assert.Equal(0, await playground.TerminateAsync());
     }
 
     /// <summary>
@@ -151,52 +183,6 @@ public sealed class DiskTests
             await SaidAsync(playground, "node 2 is running", "", 1);
             Assert.Equal(0, await playground.TerminateAsync());
         }
-    }
-
-    private static async Task FillAsync(string root, IReadOnlyDictionary<string, string>? environment, Action makeRoom)
-    {
-        using var folder = new TemporaryDirectory();
-        await using var playground = await StartAsync(
-            root,
-            folder,
-            "tikv.disk.reserve = 48 MiB, tikv.internal.disk.check-interval = 100ms",
-            environment
-        );
-        await using var tikv = await TikvClient.ConnectAsync(
-            playground.Endpoint,
-            new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(5) }
-        );
-        var client = tikv.Raw;
-        var value = new byte[64 << 10];
-        new Random(1).NextBytes(value);
-        var written = 0;
-        var refused = await RefusalAsync(() => client.PutAsync(Key(written), value), () => written++);
-        Assert.Contains(
-            "MiB free, less than the 48 MiB of tikv.disk.reserve",
-            refused.Message,
-            StringComparison.Ordinal
-        );
-        Assert.True(written > 100, $"{written} writes fitted");
-        for (var i = 0; i < written; i++)
-            Assert.Equal(value, await client.GetAsync(Key(i)));
-        await client.DeleteAsync(Key(0));
-        Assert.Null(await client.GetAsync(Key(0)));
-        // RocksDB may have freed some space by merging files, so the first swaps can still succeed.
-        var swapped = 0;
-        await RefusalAsync(
-            () => client.CompareAndSwapAsync(Encoding.UTF8.GetBytes($"swap{swapped}"), null, value),
-            () => swapped++
-        );
-
-        makeRoom();
-        await Eventually.TrueAsync(
-            () => Count(playground, "TKA113", "") >= Count(playground, "TKA112", ""),
-            () => $"room on every disk:\n{playground.Output}"
-        );
-        await client.PutAsync(Key(written), value);
-        Assert.Equal(value, await client.GetAsync(Key(written)));
-        Assert.Equal(0, Count(playground, SteppedDown, ""));
-        Assert.Equal(0, await playground.TerminateAsync());
     }
 
     /// <summary>Writes until the disk is full, and returns the error.</summary>

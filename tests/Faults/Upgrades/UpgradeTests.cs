@@ -52,6 +52,8 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
 
         foreach (var node in new[] { 0, 1 })
         {
+            // Neither a split nor a stop just after it may fail a call.
+            await _cluster.RunAsync("ctl", "region", "split", $"{node}");
             await StopAsync(node);
             await load.ProgressAsync();
             await Launch(node, SimulatedRelease.Next).ReadyAsync();
@@ -69,6 +71,7 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
             await DiagnoseAsync(),
             StringComparison.Ordinal
         );
+        await _cluster.RunAsync("ctl", "region", "split", "2/");
         await StopAsync(2);
         await WaitsForAsync(_cluster.AddressOf(2), isSilent: true);
         await IsRefusedAsync(

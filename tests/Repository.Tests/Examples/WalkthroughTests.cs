@@ -32,7 +32,15 @@ public sealed class WalkthroughTests : IDisposable
             await _shell.RunAsync(page.Section("Import a file").Lines)
         );
 
+        // Each node has a console of its own.
+        await playground.PrintsAsync($"also on ports {8559 + _offset}, ");
+        using var http = new HttpClient();
+        Assert.Contains("\"ready\":true", await http.GetStringAsync($"http://127.0.0.1:{8559 + _offset}/ready"));
+
         await TypeAsync(stop.Span("stop 1"), "node 1 is stopped");
+        await Assert.ThrowsAsync<HttpRequestException>(() =>
+            http.GetStringAsync($"http://127.0.0.1:{8558 + _offset}/alive")
+        );
         await _shell.RunAsync(stop.Lines);
         Assert.Contains($"127.0.0.1:{2551 + _offset}", await _shell.RunAsync(1, stop.Span("diagnose")));
         await TypeAsync(stop.Span("start 1"), "node 1 is running");
