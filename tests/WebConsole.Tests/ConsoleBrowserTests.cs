@@ -210,27 +210,7 @@ public sealed class ConsoleBrowserTests
     }
 
     [Fact, NeedsProgram(Browser.Program)]
-    public async Task Operator_learns_of_a_stopped_node_despite_a_selection_and_is_warned_against_a_restart()
-    {
-        await using var playground = await StartAsync("");
-        var nodes = (await playground.Client.Admin.Monitoring.GetReportAsync()).Nodes;
-        await using var browser = await Browser.OpenAsync(playground.Management);
-        var verdict = browser.Page.Locator("#verdict");
-        await Expect(verdict).ToHaveTextAsync("The cluster is healthy");
-        await browser.Page.Locator("h1").SelectTextAsync();
-        await Expect(browser.Page.Locator("#offline")).ToContainTextAsync("Updates wait while text is selected");
-
-        await playground.TypeAsync("stop 3");
-        await Expect(verdict).ToHaveTextAsync("The cluster needs attention");
-
-        await browser.GoToAsync("Stores");
-        await browser.Link($"Drain store {nodes[1].StoreId}").ClickAsync();
-        await Expect(browser.Page.GetByRole(AriaRole.Dialog))
-            .ToContainTextAsync($"{nodes[1].Address} is not safe to stop now");
-    }
-
-    [Fact, NeedsProgram(Browser.Program)]
-    public async Task Operator_is_asked_again_if_a_node_dies_while_the_dialog_is_open()
+    public async Task Operator_learns_of_a_stopped_node_despite_an_open_dialog_or_a_selection()
     {
         await using var playground = await StartAsync("");
         var nodes = (await playground.Client.Admin.Monitoring.GetReportAsync()).Nodes;
@@ -239,6 +219,11 @@ public sealed class ConsoleBrowserTests
             async () => await playground.Client.Admin.Nodes.CheckSafeToStopAsync(leaving) is [],
             "the node is safe to stop"
         );
+        await using var overview = await Browser.OpenAsync(playground.Management);
+        var verdict = overview.Page.Locator("#verdict");
+        await Expect(verdict).ToHaveTextAsync("The cluster is healthy");
+        await overview.Page.Locator("h1").SelectTextAsync();
+        await Expect(overview.Page.Locator("#offline")).ToContainTextAsync("Updates wait while text is selected");
         await using var browser = await Browser.OpenAsync($"{playground.Management}/actions/leave?node={leaving}");
         await Expect(browser.Page.Locator(".confirmation")).Not.ToContainTextAsync("not safe to stop");
 
@@ -247,6 +232,12 @@ public sealed class ConsoleBrowserTests
             async () => await playground.Client.Admin.Nodes.CheckSafeToStopAsync(leaving) is [_, ..],
             "the node is needed"
         );
+
+        await Expect(verdict).ToHaveTextAsync("The cluster needs attention");
+        await overview.GoToAsync("Stores");
+        await overview.Link($"Drain store {nodes[1].StoreId}").ClickAsync();
+        await Expect(overview.Page.GetByRole(AriaRole.Dialog)).ToContainTextAsync($"{leaving} is not safe to stop now");
+
         await browser.Page.GetByRole(AriaRole.Button, new() { Name = "Confirm" }).ClickAsync();
 
         var dialog = browser.Page.GetByRole(AriaRole.Dialog);

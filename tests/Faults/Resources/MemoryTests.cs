@@ -19,7 +19,7 @@ public sealed class MemoryTests(ITestOutputHelper print)
     ];
 
     [Fact]
-    public async Task Large_reads_are_refused_as_busy_before_the_heap_is_full()
+    public async Task Large_reads_keep_their_memory_until_they_are_read_and_are_refused_before_the_heap_is_full()
     {
         await using var server = ServerWith("DOTNET_GCHeapHardLimit", "0x60000000");
         await server.StartAsync(0);
@@ -29,6 +29,7 @@ public sealed class MemoryTests(ITestOutputHelper print)
         var context = await ContextAsync(server);
         var scan = new RawScanRequest { Context = context, Limit = 100 };
 
+        await LeaveUnaryResponsesUnreadAsync(server, scan);
         await ReadAtOnceAsync(server, async store => await store.RawScanAsync(scan));
         await ReadAtOnceAsync(server, async store =>
             await store.RawBatchGetAsync(new() { Context = context, Keys = { _keys } })
@@ -62,37 +63,6 @@ public sealed class MemoryTests(ITestOutputHelper print)
             Assert.InRange(await ResponseBytesAsync(server), 120_000_000, 192 << 20);
             Assert.NotNull(await client.Raw.GetAsync(_keys[0].Memory));
             Assert.Equal(_keys.Length, await client.Raw.ScanAsync(default, default).CountAsync());
-        }
-
-        await Eventually.TrueAsync(async () => await ResponseBytesAsync(server) == 0, "all responses are released");
-        await AssertUnharmedAsync(server);
-    }
-
-    /// <summary>The call of such a response has ended, but its bytes are still in the web server's buffers.</summary>
-    [Fact]
-    public async Task Unary_response_keeps_its_memory_reserved_until_the_client_has_read_it()
-    {
-        await using var server = ServerWith("DOTNET_GCHeapHardLimit", "0x60000000");
-        await server.StartAsync(0);
-        await using var client = await server.ConnectAsync();
-        foreach (var key in _keys)
-            await client.Raw.PutAsync(key.Memory, new byte[1_000_000]);
-        var scan = new RawScanRequest { Context = await ContextAsync(server), Limit = 100 };
-
-        // As a stream, the method's response is read only on demand.
-        var method = new Method<RawScanRequest, byte[]>(
-            MethodType.ServerStreaming,
-            "tikvpb.Tikv",
-            "RawScan",
-            Marshallers.Create(r => r.ToByteArray(), RawScanRequest.Parser.ParseFrom),
-            Marshallers.Create<byte[]>(bytes => bytes, bytes => bytes)
-        );
-        using (var channel = ServerCluster.ChannelTo(server.StoreOf(0)))
-        {
-            await ForAllReadersAsync(() =>
-                channel.CreateCallInvoker().AsyncServerStreamingCall(method, null, default, scan).ResponseHeadersAsync
-            );
-            Assert.InRange(await ResponseBytesAsync(server), 120_000_000, 192 << 20);
         }
 
         await Eventually.TrueAsync(async () => await ResponseBytesAsync(server) == 0, "all responses are released");
@@ -159,6 +129,28 @@ public sealed class MemoryTests(ITestOutputHelper print)
             var response = await read(new Tikv.TikvClient(channel));
             return response.RegionError?.ServerIsBusy is null ? response.Rows.Count : null;
         }
+    }
+
+    /// <summary>The call of such a response has ended, but its bytes are still in the web server's buffers.</summary>
+    private static async Task LeaveUnaryResponsesUnreadAsync(ServerCluster server, RawScanRequest scan)
+    {
+        // As a stream, the method's response is read only on demand.
+        var method = new Method<RawScanRequest, byte[]>(
+            MethodType.ServerStreaming,
+            "tikvpb.Tikv",
+            "RawScan",
+            Marshallers.Create(r => r.ToByteArray(), RawScanRequest.Parser.ParseFrom),
+            Marshallers.Create<byte[]>(bytes => bytes, bytes => bytes)
+        );
+        using (var channel = ServerCluster.ChannelTo(server.StoreOf(0)))
+        {
+            await ForAllReadersAsync(() =>
+                channel.CreateCallInvoker().AsyncServerStreamingCall(method, null, default, scan).ResponseHeadersAsync
+            );
+            Assert.InRange(await ResponseBytesAsync(server), 120_000_000, 192 << 20);
+        }
+
+        await Eventually.TrueAsync(async () => await ResponseBytesAsync(server) == 0, "all responses are released");
     }
 
     /// <summary>Makes the calls concurrently, because each waits for memory before it is refused.</summary>

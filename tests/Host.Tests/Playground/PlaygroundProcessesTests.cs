@@ -11,12 +11,17 @@ namespace TiKvActors.Host.Tests.Playground;
 public class PlaygroundProcessesTests
 {
     [Fact]
-    public async Task Killed_store_does_not_interrupt_clients_and_can_be_started_again()
+    public async Task Paused_or_killed_store_does_not_interrupt_clients_and_comes_back()
     {
         await using var playground = await StartAsync("--ephemeral");
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
         var client = tikv.Raw;
-        await client.PutAsync(Bytes("before"), Bytes("1"));
+        var paused = await ProcessOfAsync(playground, "node 3 is process (\\d+)");
+        await Programs.RunAsync("kill", "-STOP", $"{paused}");
+        await client.PutUntilAcknowledgedAsync(Bytes("before"), Bytes("1"));
+        await Programs.RunAsync("kill", "-CONT", $"{paused}");
+        Assert.Equal(Bytes("1"), await client.GetAsync(Bytes("before")));
+
         var process = await ProcessOfAsync(playground, $"node 2 is process (\\d+)");
         await Programs.RunAsync("kill", "-KILL", $"{process}");
         await playground.PrintsAsync($"node 2 (process {process}) ended with exit status 137");
@@ -28,22 +33,7 @@ public class PlaygroundProcessesTests
         await playground.PrintsAsync("node 3 is stopped");
         Assert.Equal([Bytes("1"), Bytes("2")], await client.BatchGetAsync([Bytes("before"), Bytes("meanwhile")]));
         Assert.Equal(0, await playground.TerminateAsync());
-        Assert.False(IsAlive(next));
-    }
-
-    [Fact]
-    public async Task Paused_store_continues_when_it_is_resumed()
-    {
-        await using var playground = await StartAsync("--ephemeral");
-        await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
-        var client = tikv.Raw;
-        var process = await ProcessOfAsync(playground, "node 3 is process (\\d+)");
-        await Programs.RunAsync("kill", "-STOP", $"{process}");
-        await client.PutUntilAcknowledgedAsync(Bytes("k"), Bytes("v"));
-        await Programs.RunAsync("kill", "-CONT", $"{process}");
-        Assert.Equal(Bytes("v"), await client.GetAsync(Bytes("k")));
-        Assert.Equal(0, await playground.TerminateAsync());
-        Assert.False(IsAlive(process));
+        Assert.False(IsAlive(next) || IsAlive(paused));
     }
 
     [Fact]

@@ -43,23 +43,6 @@ public sealed class KubernetesTests(ITestOutputHelper print)
     }
 
     [Fact, NeedsProgram("helm"), NeedsNetwork]
-    public async Task Rolling_restart_gives_every_pod_a_new_address_and_fails_no_write()
-    {
-        await using var release = new HelmRelease(print) { Zones = ["a", "b", "c"] };
-        await release.UpgradeAsync();
-        await using var application = new ApplicationPod(release);
-        await application.ProgressAsync();
-        var hosts = Enumerable.Range(0, 3).Select(pod => release[pod].Spec.Host).ToList();
-
-        await release.UpgradeAsync("config=akka.loglevel = WARNING");
-
-        Assert.All(Enumerable.Range(0, 3), pod => Assert.NotEqual(hosts[pod], release[pod].Spec.Host));
-        Assert.DoesNotContain("TKA174", release[0].Process.Output);
-        await AllAreSafeToStopAsync(release);
-        await application.EndAsync();
-    }
-
-    [Fact, NeedsProgram("helm"), NeedsNetwork]
     public async Task Wrong_setting_does_not_reach_pods_that_the_rollout_has_not_replaced()
     {
         await using var release = new HelmRelease(print);
@@ -128,14 +111,15 @@ public sealed class KubernetesTests(ITestOutputHelper print)
     }
 
     [Fact, NeedsProgram("helm"), NeedsNetwork]
-    public async Task Pod_that_lost_its_volume_replaces_its_store_and_member_by_itself()
+    public async Task Pod_without_its_volume_and_a_rolling_restart_with_new_addresses_fail_no_write()
     {
         await using var release = new HelmRelease(print) { Zones = ["a", "b", "c"] };
-        await release.UpgradeAsync();
+        await release.UpgradeAsync("podAnnotations.team=shop");
         await using var application = new ApplicationPod(release);
         await application.ProgressAsync();
         var others = (release[0], release[2]);
 
+        // The pod replaces its store and its member by itself.
         await release.DeleteAsync(1);
         release.DeleteClaim(1);
         await release.CreateAsync(1);
@@ -144,7 +128,11 @@ public sealed class KubernetesTests(ITestOutputHelper print)
         await AllAreSafeToStopAsync(release);
 
         Assert.Equal(others, (release[0], release[2]));
-        await release.UpgradeAsync("podAnnotations.restarted=yes");
+        var hosts = Enumerable.Range(0, 3).Select(pod => release[pod].Spec.Host).ToList();
+        await release.UpgradeAsync("config=akka.loglevel = WARNING");
+        Assert.All(Enumerable.Range(0, 3), pod => Assert.NotEqual(hosts[pod], release[pod].Spec.Host));
+        Assert.DoesNotContain("TKA174", release[0].Process.Output);
+        await AllAreSafeToStopAsync(release);
         await application.EndAsync();
     }
 
