@@ -145,21 +145,21 @@ public sealed class CrashCluster : IAsyncLifetime
                     await LeaveAsync(load, crash, 80);
                     break;
                 case Trouble.FailedPull:
-                    FailOnce(StoreFailPoints.ChunkRead);
+                    OneFailure.At(StoreFailPoints.ChunkRead, Mortal);
                     await LeaveAsync(load, crash, 80);
                     break;
                 case Trouble.Split:
                     await _cluster.Client.SplitAsync(_splitKey, () => crash.HasHappened);
                     break;
                 case Trouble.SplitWhosePeerFails:
-                    FailOnce(RegionFailPoints.SplitApplied);
+                    OneFailure.At(RegionFailPoints.SplitApplied, Mortal);
                     await _cluster.Client.SplitAsync(_splitKey, () => crash.HasHappened);
                     break;
                 case Trouble.Move:
                     await MoveAsync(crash);
                     break;
                 case Trouble.FailedPeer:
-                    FailOnce(FailPoints.DataWrite);
+                    OneFailure.At(FailPoints.DataWrite, Mortal);
                     break;
             }
 
@@ -366,19 +366,6 @@ public sealed class CrashCluster : IAsyncLifetime
         actor.Tell(new PeerMessage.Submit([change]), ActorRefs.NoSender);
         // There is no response if the node crashes.
         await Task.WhenAny(change.Done, Task.Delay(TimeSpan.FromSeconds(1)));
-    }
-
-    private void FailOnce(string point)
-    {
-        var failures = 0;
-        foreach (var node in Mortal)
-        {
-            node.Tikv.FailPoints.Set(point, () =>
-            {
-                if (Interlocked.Increment(ref failures) == 1)
-                    throw new IOException("error made by a test");
-            });
-        }
     }
 
     private static Task EventuallyOr(Crash crash, Func<Task<bool>> condition) =>

@@ -32,9 +32,7 @@ public sealed class NemesisTests
             tikv.internal.store { peer-restart-backoff = 50ms, engine-restart-backoff = 50ms }
             """
         );
-        await using var tikv = await ActorClient.ConnectAsync(
-            string.Join(',', cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}"))
-        );
+        await using var tikv = await ActorClient.ConnectAsync(cluster.Endpoints);
         var client = tikv.Raw;
         var counts = new ConcurrentDictionary<int, (int Acknowledged, int Unknown)>();
         using var stop = new CancellationTokenSource();
@@ -148,12 +146,7 @@ public sealed class NemesisTests
     /// <summary>Makes a fail point fail once, and completes when that has happened.</summary>
     private static async Task FailOnceAsync(TestNode node, string place)
     {
-        var failures = 0;
-        node.Tikv.FailPoints.Set(place, () =>
-        {
-            if (Interlocked.Increment(ref failures) == 1)
-                throw new IOException("disk error made by a test");
-        });
-        await Eventually.TrueAsync(() => Volatile.Read(ref failures) > 0, $"{place} of node {node.Number} has failed");
+        var failure = OneFailure.At(place, node);
+        await Eventually.TrueAsync(() => failure.HasHappened, $"{place} of node {node.Number} has failed");
     }
 }

@@ -6,7 +6,7 @@ using TiKvActors.Regions.Peers;
 
 namespace TiKvActors.Actors.Tests.Harness;
 
-/// <summary>Moves a region's leadership on request.</summary>
+/// <summary>Addresses requests to peers, and moves a region's leadership.</summary>
 internal static class LeadershipExtensions
 {
     /// <summary>
@@ -45,6 +45,16 @@ internal static class LeadershipExtensions
         );
     }
 
+    /// <summary>Returns the context of a request to this peer.</summary>
+    public static Context NewContext(this PeerStatus peer, APIVersion api = APIVersion.V1) =>
+        new()
+        {
+            ApiVersion = api,
+            RegionId = peer.Region.Id,
+            RegionEpoch = peer.Region.RegionEpoch,
+            Peer = peer.Self,
+        };
+
     /// <summary>Requests a leader transfer once, and does not wait for the result.</summary>
     public static void AskToTransfer(this TestCluster.Leadership now, Protocol.Metapb.Peer target)
     {
@@ -53,15 +63,7 @@ internal static class LeadershipExtensions
     }
 
     private sealed class Request(PeerStatus from, Protocol.Metapb.Peer to)
-        : TransferLeaderRequest(
-            new Context
-            {
-                RegionId = from.Region.Id,
-                RegionEpoch = from.Region.RegionEpoch,
-                Peer = from.Self,
-            },
-            TimeSpan.MaxValue
-        )
+        : TransferLeaderRequest(from.NewContext(), TimeSpan.MaxValue)
     {
         public override Protocol.Metapb.Peer To => to;
 

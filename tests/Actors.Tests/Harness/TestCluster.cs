@@ -52,6 +52,8 @@ internal sealed class TestCluster : IAsyncDisposable
 
     public IReadOnlyList<TestNode> Nodes => _nodes;
 
+    public string Endpoints => string.Join(',', Nodes.Select(n => $"127.0.0.1:{n.Port}"));
+
     /// <summary>The client of a cluster from <see cref="StartAsync"/>.</summary>
     public TestClient Client { get; private set; } = null!;
 

@@ -11,8 +11,6 @@ using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
-using TiKvActors.Regions.Peers;
-using TiKvActors.Storage;
 using AkkaCluster = Akka.Cluster.Cluster;
 using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 
@@ -191,7 +189,7 @@ public sealed class ClusterFormationTests : IAsyncDisposable
         // The second node to stop is the one that removed the first.
         for (var round = 0; round < 2; round++)
         {
-            var leader = await LeaderAsync(group.Nodes);
+            var leader = await MetaMembers.LeaderAsync(group.Nodes);
             await leader.StopAsync();
             await AreOneClusterAsync(group.Running);
             leader.Start();
@@ -243,7 +241,7 @@ public sealed class ClusterFormationTests : IAsyncDisposable
             actors[node].Suspend();
         }
 
-        var leader = await LeaderAsync(_group.Nodes);
+        var leader = await MetaMembers.LeaderAsync(_group.Nodes);
         var paused = actors[leader];
         paused.Resume();
         await Eventually.TrueAsync(
@@ -261,9 +259,13 @@ public sealed class ClusterFormationTests : IAsyncDisposable
         await Eventually.TrueAsync(
             async () =>
             {
-                var now = await LeaderAsync(_group.Nodes);
+                var now = await MetaMembers.LeaderAsync(_group.Nodes);
                 if (now == leader)
-                    await LeaderTransfer.StartAsync(await PeerAsync(leader), (ulong)others[0].Number, _timeout);
+                    await LeaderTransfer.StartAsync(
+                        await MetaMembers.PeerAsync(leader),
+                        (ulong)others[0].Number,
+                        _timeout
+                    );
                 return now != leader;
             },
             "another node leads"
@@ -372,35 +374,4 @@ public sealed class ClusterFormationTests : IAsyncDisposable
 
     private static async Task<IInternalActorRef> MembershipAsync(TestNode node) =>
         (IInternalActorRef)await node.System.ActorSelection($"/system/{NodePaths.MembershipName}").ResolveOne(_timeout);
-
-    private static Task<IActorRef> PeerAsync(TestNode node) =>
-        node
-            .System.ActorSelection($"/user/tikv/meta/region-{MetaRegion.Id}-{node.Number}")
-            .ResolveOne(TimeSpan.FromSeconds(5));
-
-    private static Task<TestNode> LeaderAsync(IEnumerable<TestNode> nodes) =>
-        Eventually.NotNullAsync(
-            async () =>
-            {
-                foreach (var node in nodes)
-                {
-                    try
-                    {
-                        var status = await (await PeerAsync(node)).Ask<PeerStatus>(
-                            PeerMessage.GetStatus.Instance,
-                            TimeSpan.FromSeconds(5)
-                        );
-                        if (status.Leader?.Id == status.Self.Id)
-                            return node;
-                    }
-                    catch (Exception e) when (e is ActorNotFoundException or AskTimeoutException)
-                    {
-                        // The node's meta group member does not run yet.
-                    }
-                }
-
-                return null;
-            },
-            "a member leads"
-        );
 }

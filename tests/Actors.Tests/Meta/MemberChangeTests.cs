@@ -62,7 +62,7 @@ public sealed class MemberChangeTests : IAsyncDisposable
         var again = await AskAsync(four, add);
         Assert.Equal((Verdict.Accepted, 4), (again.Verdict, again.Members.Count));
         await WriteAsync(four, 1);
-        await AllAreEqualAsync(_group.Nodes);
+        await MetaMembers.AllAreEqualAsync(_group.Nodes);
         var url = Member.PeerUrlOf(four.Tikv.Address);
         await Eventually.TrueAsync(
             async () =>
@@ -173,7 +173,7 @@ public sealed class MemberChangeTests : IAsyncDisposable
         await _group.Nodes[0].StopAsync();
         await WriteAsync(four, 1);
         _group.Nodes[0].Start();
-        await AllAreEqualAsync([_group.Nodes[0], _group.Nodes[1], four]);
+        await MetaMembers.AllAreEqualAsync([_group.Nodes[0], _group.Nodes[1], four]);
 
         await _group.AllReplicasAreEqualAsync();
         await four.StopAsync();
@@ -224,11 +224,11 @@ public sealed class MemberChangeTests : IAsyncDisposable
 
         await WriteAsync(user, 1);
         await WriteAsync(four, 1);
-        await AllAreEqualAsync([four, five]);
+        await MetaMembers.AllAreEqualAsync([four, five]);
         var seen = await Eventually.NotNullAsync(() => ListAsync(user), "the group says whom it has");
         Assert.Equal([Role.Removed, Role.Removed, Role.Voter, Role.Voter, Role.Voter], seen.Select(m => m.Role));
         _group.Nodes[2].Start();
-        await AllAreEqualAsync([_group.Nodes[2], four, five]);
+        await MetaMembers.AllAreEqualAsync([_group.Nodes[2], four, five]);
     }
 
     [Fact]
@@ -280,7 +280,7 @@ public sealed class MemberChangeTests : IAsyncDisposable
         await BecomesAsync(4, Role.Voter, () => WriteAsync(_group.Nodes[0], 1));
         five.Start();
         await BecomesAsync(5, Role.Voter, () => WriteAsync(_group.Nodes[0], 1));
-        await AllAreEqualAsync(_group.Nodes);
+        await MetaMembers.AllAreEqualAsync(_group.Nodes);
         foreach (var away in new[] { new[] { _group.Nodes[0], four }, [five, _group.Nodes[1]] })
         {
             await Task.WhenAll(away.Select(n => n.StopAsync()));
@@ -289,7 +289,7 @@ public sealed class MemberChangeTests : IAsyncDisposable
                 node.Start();
         }
 
-        await AllAreEqualAsync(_group.Nodes);
+        await MetaMembers.AllAreEqualAsync(_group.Nodes);
         await Eventually.TrueAsync(
             async () => await ListAsync(four) is { } list && list.All(m => m.Responds),
             "the leader has heard from all of them"
@@ -303,7 +303,7 @@ public sealed class MemberChangeTests : IAsyncDisposable
         Assert.All(removed, r => Assert.Equal((Verdict.Accepted, ""), (r.Verdict, r.Reason)));
         await BecomesAsync(4, Role.Removed, () => WriteAsync(four, 1));
         await BecomesAsync(5, Role.Removed, () => WriteAsync(five, 1));
-        await AllAreEqualAsync(_group.Nodes.Take(3));
+        await MetaMembers.AllAreEqualAsync(_group.Nodes.Take(3));
         await _group.Nodes[1].StopAsync();
         await WriteAsync(four, 1);
     }
@@ -337,7 +337,7 @@ public sealed class MemberChangeTests : IAsyncDisposable
         Assert.Equal(Role.Learner, (await ListAsync(_group.Nodes[0]))!.Single(m => m.Id == 4).Role);
         four.Tikv.FailPoints.Clear(StoreFailPoints.BeforePeerCreation);
         await BecomesAsync(4, Role.Voter, () => WriteAsync(_group.Nodes[0], 1));
-        await AllAreEqualAsync(_group.Nodes);
+        await MetaMembers.AllAreEqualAsync(_group.Nodes);
     }
 
     /// <summary>A node that starts at a new address tells the other members.</summary>
@@ -364,7 +364,7 @@ public sealed class MemberChangeTests : IAsyncDisposable
             "the others find it"
         );
         await WriteAsync(moved, 1);
-        await AllAreEqualAsync([_group.Nodes[0], _group.Nodes[1], _group.Nodes[2], moved]);
+        await MetaMembers.AllAreEqualAsync([_group.Nodes[0], _group.Nodes[1], _group.Nodes[2], moved]);
     }
 
     /// <summary>
@@ -390,7 +390,7 @@ public sealed class MemberChangeTests : IAsyncDisposable
             "the other members find it"
         );
         await WriteAsync(moved, 1);
-        await AllAreEqualAsync(_group.Nodes);
+        await MetaMembers.AllAreEqualAsync(_group.Nodes);
     }
 
     /// <summary>
@@ -405,7 +405,7 @@ public sealed class MemberChangeTests : IAsyncDisposable
         await WriteAsync(_group.Nodes[0], 1);
         // The first change creates the member table. Member 4 never starts.
         Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[0], MemberActions.Add(4, "127.0.0.1:1"))).Verdict);
-        await AllAreEqualAsync(_group.Nodes);
+        await MetaMembers.AllAreEqualAsync(_group.Nodes);
         await _group.StopAsync();
         var list = _group.Config;
         foreach (var (node, port) in _group.Nodes.Take(2).Zip(TestCluster.FreePorts(2)))
@@ -429,7 +429,7 @@ public sealed class MemberChangeTests : IAsyncDisposable
                     .SequenceEqual(_group.Nodes.Select(n => n.Tikv.Address)) == true,
             "the table names the new addresses"
         );
-        await AllAreEqualAsync(_group.Nodes);
+        await MetaMembers.AllAreEqualAsync(_group.Nodes);
     }
 
     /// <summary>
@@ -518,31 +518,4 @@ public sealed class MemberChangeTests : IAsyncDisposable
         );
 
     private static PeerState? State(TestNode node) => node.Tikv.Engines?.Data.ReadRegionState(MetaRegion.Id)?.State;
-
-    private static Task AllAreEqualAsync(IEnumerable<TestNode> nodes) =>
-        Eventually.TrueAsync(
-            () =>
-            {
-                var rows = nodes.Select(Rows).ToList();
-                return rows[0] is not null && rows.All(r => r == rows[0]);
-            },
-            "all members have the same rows at the same applied index"
-        );
-
-    private static string? Rows(TestNode node)
-    {
-        if (node.Tikv.Engines is not { } engines)
-            return null;
-        using var snapshot = engines.Data.NewSnapshot();
-        if (snapshot.ReadRegionState(MetaRegion.Id) is not { State: PeerState.Normal })
-            return null;
-        var text = new System.Text.StringBuilder($"{snapshot.ReadApplyState(MetaRegion.Id)!.AppliedIndex}");
-        using var cursor = snapshot.OpenCursor(ColumnFamily.Meta, [], []);
-        for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
-            text.Append(Convert.ToHexString(cursor.Key))
-                .Append('=')
-                .Append(Convert.ToHexString(cursor.Value))
-                .Append(' ');
-        return text.ToString();
-    }
 }

@@ -2,8 +2,6 @@ using Akka.Actor;
 using Google.Protobuf;
 using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Peers;
-using TiKvActors.Storage;
 using Command = TiKvActors.Protocol.MetaCommand.Types;
 using Query = TiKvActors.Protocol.MetaQuery.Types;
 
@@ -55,13 +53,13 @@ public sealed class MetaGroupTests : IAsyncDisposable
         )
             Assert.Contains(
                 "does not support",
-                (await AskAsync(await LeaderAsync(), unknown)).Error.Message,
+                (await AskAsync(await MetaMembers.LeaderAsync(_group.Running), unknown)).Error.Message,
                 StringComparison.Ordinal
             );
 
         for (var n = 2; n <= 4; n++)
         {
-            var leader = await LeaderAsync();
+            var leader = await MetaMembers.LeaderAsync(_group.Running);
             await leader.StopAsync();
             // If an earlier attempt was written, this one is a duplicate.
             Assert.NotNull((await DoAsync(Append(n, "A"))).Result.Done);
@@ -74,7 +72,7 @@ public sealed class MetaGroupTests : IAsyncDisposable
         two.Start();
         Assert.Equal([1, 2, 3, 4], (await DoAsync(ReadAll())).QueryResult.Events.Select(e => e.SequenceNr));
         one.Start();
-        await AllAreEqualAsync();
+        await MetaMembers.AllAreEqualAsync(_group.Nodes);
     }
 
     [Fact]
@@ -82,21 +80,21 @@ public sealed class MetaGroupTests : IAsyncDisposable
     {
         _group.Start();
         await DoAsync(Append(1, "A"));
-        var leader = await LeaderAsync();
+        var leader = await MetaMembers.LeaderAsync(_group.Running);
         var lagging = _group.Nodes.First(n => n != leader);
-        var last = (await StatusAsync(lagging))!.LastIndex;
+        var last = (await MetaMembers.StatusAsync(lagging))!.LastIndex;
         await lagging.StopAsync();
         var written = 1;
         await Eventually.TrueAsync(
             async () =>
             {
                 await DoAsync(Append(++written, "A", 8 << 10));
-                return (await StatusAsync(leader))!.TruncatedIndex > last;
+                return (await MetaMembers.StatusAsync(leader))!.TruncatedIndex > last;
             },
             "the log is compacted past what the lagging member has"
         );
         lagging.Start();
-        await AllAreEqualAsync();
+        await MetaMembers.AllAreEqualAsync(_group.Nodes);
         Assert.Equal(written, (await DoAsync(ReadAll())).QueryResult.HighestSequenceNr);
     }
 
@@ -131,7 +129,7 @@ public sealed class MetaGroupTests : IAsyncDisposable
             "the new members refuse what the old one sends"
         );
         Assert.Equal(["new"], (await DoAsync(ReadAll())).QueryResult.Events.Select(e => e.Writer));
-        Assert.Null((await StatusAsync(three))!.Leader);
+        Assert.Null((await MetaMembers.StatusAsync(three))!.Leader);
     }
 
     [Theory]
@@ -145,7 +143,7 @@ public sealed class MetaGroupTests : IAsyncDisposable
         var original = _group.Nodes[1];
         await Task.WhenAll(_group.Nodes.Select(node => node.IsAdmittedAsync()));
         // With a majority, the copy would become the member if the original were slow to start.
-        await Task.WhenAll(_group.Nodes.Select(node => node.StopAsync()));
+        await _group.StopAsync();
         original.TakeImage();
         var directory = original.DataDirectory + ".copy";
         Directory.Move(original.DataDirectory + ".image", directory);
@@ -214,61 +212,4 @@ public sealed class MetaGroupTests : IAsyncDisposable
             },
             "a member responds"
         );
-
-    private Task<TestNode> LeaderAsync() =>
-        Eventually.NotNullAsync(
-            async () =>
-            {
-                foreach (var node in _group.Nodes.Where(n => n.IsRunning))
-                {
-                    if (await StatusAsync(node) is { } status && status.Leader?.Id == status.Self.Id)
-                        return node;
-                }
-
-                return null;
-            },
-            "a member leads"
-        );
-
-    /// <summary>Returns the status of the node's member of the group; null while it does not run.</summary>
-    private static async Task<PeerStatus?> StatusAsync(TestNode node)
-    {
-        try
-        {
-            var path = $"/user/tikv/meta/region-{MetaRegion.Id}-{node.Number}";
-            var peer = await node.System.ActorSelection(path).ResolveOne(TimeSpan.FromSeconds(5));
-            return await peer.Ask<PeerStatus>(PeerMessage.GetStatus.Instance, TimeSpan.FromSeconds(5));
-        }
-        catch (Exception e) when (e is ActorNotFoundException or AskTimeoutException)
-        {
-            return null;
-        }
-    }
-
-    private Task AllAreEqualAsync() =>
-        Eventually.TrueAsync(
-            () =>
-            {
-                var rows = _group.Nodes.Select(Rows).ToList();
-                return rows[0] is not null && rows.All(r => r == rows[0]);
-            },
-            "all members have the same rows at the same applied index"
-        );
-
-    private static string? Rows(TestNode node)
-    {
-        if (node.Tikv.Engines is not { } engines)
-            return null;
-        using var snapshot = engines.Data.NewSnapshot();
-        if (snapshot.ReadRegionState(MetaRegion.Id) is not { State: Protocol.RaftServerpb.PeerState.Normal })
-            return null;
-        var text = new System.Text.StringBuilder($"{snapshot.ReadApplyState(MetaRegion.Id)!.AppliedIndex}");
-        using var cursor = snapshot.OpenCursor(ColumnFamily.Meta, [], []);
-        for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
-            text.Append(Convert.ToHexString(cursor.Key))
-                .Append('=')
-                .Append(Convert.ToHexString(cursor.Value))
-                .Append(' ');
-        return text.ToString();
-    }
 }

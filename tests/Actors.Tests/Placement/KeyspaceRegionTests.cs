@@ -25,8 +25,8 @@ public sealed class KeyspaceRegionTests
         );
         var client = tikvOfClient.Raw;
         await client.PutAsync("key"u8.ToArray(), "value"u8.ToArray());
-        await HasRegionsAsync(
-            admin,
+        string[] regions =
+        [
             "-",
             "0 Raw",
             "1 Raw",
@@ -35,8 +35,9 @@ public sealed class KeyspaceRegionTests
             "0 Transactional",
             "1 Transactional",
             "2 Transactional",
-            "-"
-        );
+            "-",
+        ];
+        await HasRegionsAsync(admin, regions);
         Assert.Equal("value"u8.ToArray(), await client.GetAsync("key"u8.ToArray()));
         Assert.Equal(1u, shop.Id);
 
@@ -44,18 +45,7 @@ public sealed class KeyspaceRegionTests
         await cluster.Node(1).StopAsync();
         cluster.Node(1).Start();
         await client.PutUntilAcknowledgedAsync("key"u8.ToArray(), "again"u8.ToArray());
-        await HasRegionsAsync(
-            admin,
-            "-",
-            "0 Raw",
-            "1 Raw",
-            "2 Raw",
-            "-",
-            "0 Transactional",
-            "1 Transactional",
-            "2 Transactional",
-            "-"
-        );
+        await HasRegionsAsync(admin, regions);
         await cluster.AllReplicasAreEqualAsync();
     }
 

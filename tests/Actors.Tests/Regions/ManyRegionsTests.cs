@@ -218,15 +218,7 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
     }
 
     private sealed class Split(PeerStatus from, IReadOnlyList<ByteString> keys)
-        : SplitRequest(
-            new Context
-            {
-                RegionId = from.Region.Id,
-                RegionEpoch = from.Region.RegionEpoch,
-                Peer = from.Self,
-            },
-            TimeSpan.MaxValue
-        )
+        : SplitRequest(from.NewContext(), TimeSpan.MaxValue)
     {
         private readonly TaskCompletionSource<Error?> _done = new(TaskCreationOptions.RunContinuationsAsynchronously);
 

@@ -1,5 +1,5 @@
+using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Protocol.Errorpb;
-using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Regions;
@@ -9,15 +9,7 @@ namespace TiKvActors.Actors.Tests.Regions;
 
 /// <summary>A request to change one member of a region. It is addressed to the peer whose status is given.</summary>
 internal sealed class MembershipChange(PeerStatus from, ChangePeerRequest change)
-    : ChangePeersRequest(
-        new Context
-        {
-            RegionId = from.Region.Id,
-            RegionEpoch = from.Region.RegionEpoch,
-            Peer = from.Self,
-        },
-        TimeSpan.MaxValue
-    )
+    : ChangePeersRequest(from.NewContext(), TimeSpan.MaxValue)
 {
     private readonly TaskCompletionSource<Error?> _done = new(TaskCreationOptions.RunContinuationsAsynchronously);
 

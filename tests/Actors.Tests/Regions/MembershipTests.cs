@@ -58,15 +58,7 @@ public sealed class MembershipTests
         var leader = await cluster.LeaderOfAsync("a");
         var leaving = cluster.Nodes.First(n => n != leader.Node && n != target);
         var gone = leader.Status.Region.Peers.Single(p => p.StoreId == leaving.StoreId);
-        var hits = 0;
-        if (failAt is not null)
-        {
-            leaving.Tikv.FailPoints.Set(failAt, () =>
-            {
-                if (Interlocked.Increment(ref hits) == 1)
-                    throw new IOException("crash made by a test");
-            });
-        }
+        var failure = failAt is null ? null : OneFailure.At(failAt, leaving);
 
         await ChangeAsync(cluster, _ => new ChangePeerRequest { ChangeType = ConfChangeType.RemoveNode, Peer = gone });
         await load.ProgressAsync(50);
@@ -79,7 +71,7 @@ public sealed class MembershipTests
                 && engine.ReadApplyState(regionId) is null,
             "the removed peer is destroyed"
         );
-        Assert.Equal(failAt is null ? 0 : 1, Math.Min(hits, 1));
+        Assert.True(failure is null || failure.HasHappened);
         using (var snapshot = engine.NewSnapshot())
             Assert.Equal(0ul, snapshot.Checksum([], []).TotalKvs);
         Assert.Empty(

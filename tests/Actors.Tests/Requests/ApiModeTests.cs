@@ -14,8 +14,7 @@ public sealed class ApiModeTests
     public async Task Cluster_keeps_its_data_over_a_restart_in_every_API_mode(string mode, bool hasTtl)
     {
         await using var cluster = await TestCluster.StartAsync(3, $"tikv.pd.api-version = {mode}");
-        var endpoints = string.Join(',', cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}"));
-        await using (var tikv = await ActorClient.ConnectAsync(endpoints))
+        await using (var tikv = await ActorClient.ConnectAsync(cluster.Endpoints))
         {
             var client = tikv.Raw;
             await client.PutAsync(Bytes("a"), Bytes("1"));
@@ -44,12 +43,11 @@ public sealed class ApiModeTests
         }
 
         await cluster.AllReplicasAreEqualAsync();
-        await Task.WhenAll(cluster.Nodes.Select(n => n.StopAsync()));
-        foreach (var node in cluster.Nodes)
-            node.Start();
+        await cluster.StopAsync();
+        cluster.Start();
         await cluster.LeaderOfAsync("a");
 
-        await using var later = await ActorClient.ConnectAsync(endpoints);
+        await using var later = await ActorClient.ConnectAsync(cluster.Endpoints);
         var again = later.Raw;
         await EverythingIsThereAsync(again, hasTtl);
         await again.PutAsync(Bytes("a"), Bytes("2"));

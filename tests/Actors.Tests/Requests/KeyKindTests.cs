@@ -63,9 +63,8 @@ public sealed class KeyKindTests
         );
         await OneKindIsServedAsync(cluster, isRaw);
 
-        await Task.WhenAll(cluster.Nodes.Select(n => n.StopAsync()));
-        foreach (var node in cluster.Nodes)
-            node.Start();
+        await cluster.StopAsync();
+        cluster.Start();
         await OneKindIsServedAsync(cluster, isRaw);
     }
 
@@ -137,13 +136,7 @@ public sealed class KeyKindTests
             async () => (await node.PeersAsync()).SingleOrDefault(),
             "the peer has started"
         );
-        request.Context = new Context
-        {
-            ApiVersion = APIVersion.V1,
-            RegionId = peer.Region.Id,
-            RegionEpoch = peer.Region.RegionEpoch,
-            Peer = peer.Self,
-        };
+        request.Context = peer.NewContext(APIVersion.V1);
         // Retry the request: if the node has just restarted, there may be no connection to it yet.
         return await Eventually.NotNullAsync(
             () => cluster.Client.AskAsync<T>(node, request),

@@ -43,14 +43,7 @@ public sealed class OverloadTests
         var leader = await cluster.LeaderOfAsync("a");
         var node = routed ? cluster.Nodes.First(n => n != leader.Node) : leader.Node;
         var kv = await cluster.Client.Selection(node, "kv").ResolveOne(_timeout);
-        var context = new Context { ApiVersion = APIVersion.V2 };
-        if (!routed)
-        {
-            context.RegionId = leader.Status.Region.Id;
-            context.RegionEpoch = leader.Status.Region.RegionEpoch;
-            context.Peer = leader.Status.Self;
-        }
-
+        var context = routed ? new Context { ApiVersion = APIVersion.V2 } : leader.Status.NewContext(APIVersion.V2);
         var responses = await Task.WhenAll(
             Enumerable
                 .Range(0, Requests)
@@ -97,12 +90,11 @@ public sealed class OverloadTests
     public async Task Clients_that_back_off_complete_all_their_writes()
     {
         await using var cluster = await TestCluster.StartAsync(3, Config);
-        var endpoints = string.Join(',', cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}"));
         var clients = new List<TikvClient>();
         for (var i = 0; i < 3; i++)
             clients.Add(
                 await ActorClient.ConnectAsync(
-                    endpoints,
+                    cluster.Endpoints,
                     new TikvClientOptions { CallTimeout = _timeout, ConnectTimeout = _timeout }
                 )
             );
@@ -234,13 +226,7 @@ public sealed class OverloadTests
     private static RawPutRequest Put(TestCluster.Leadership leader, int number) =>
         new()
         {
-            Context = new Context
-            {
-                ApiVersion = APIVersion.V2,
-                RegionId = leader.Status.Region.Id,
-                RegionEpoch = leader.Status.Region.RegionEpoch,
-                Peer = leader.Status.Self,
-            },
+            Context = leader.Status.NewContext(APIVersion.V2),
             Key = TestClient.Key($"a{number}"),
             Value = ByteString.CopyFromUtf8($"v{number}"),
         };

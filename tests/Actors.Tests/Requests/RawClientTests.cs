@@ -20,7 +20,7 @@ public sealed class RawClientTests
     {
         await using var cluster = await TestCluster.StartAsync();
         await using var tikv = await ActorClient.ConnectAsync(
-            string.Join(',', cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}")),
+            cluster.Endpoints,
             new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(2) }
         );
         var client = tikv.Raw;
@@ -52,9 +52,7 @@ public sealed class RawClientTests
     public async Task Raw_client_keeps_working_through_splits_and_the_loss_of_a_leader()
     {
         await using var cluster = await TestCluster.StartAsync();
-        await using var tikv = await ActorClient.ConnectAsync(
-            string.Join(',', cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}"))
-        );
+        await using var tikv = await ActorClient.ConnectAsync(cluster.Endpoints);
         var client = tikv.Raw;
         await using var tikvOfAdmin = await ActorClient.ConnectAsync($"127.0.0.1:{cluster.Node(1).Port}");
         var admin = tikvOfAdmin.Admin;

@@ -17,8 +17,7 @@ public sealed class BankTests
     public async Task Transfers_keep_the_total_balance_while_regions_split_and_leaders_change()
     {
         await using var cluster = await TestCluster.StartAsync();
-        var endpoints = string.Join(',', cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}"));
-        await using var tikv = await ActorClient.ConnectAsync(endpoints);
+        await using var tikv = await ActorClient.ConnectAsync(cluster.Endpoints);
         var client = tikv.Transactions;
         await client.RunAsync(async opening =>
         {

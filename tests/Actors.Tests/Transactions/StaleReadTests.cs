@@ -216,13 +216,7 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared)
     private async Task<T> AskAsync<T>(TestNode node, IRegionRequest request, Action<Context> how)
     {
         var peer = (await node.PeersAsync()).Single();
-        request.Context = new Context
-        {
-            ApiVersion = APIVersion.V2,
-            RegionId = peer.Region.Id,
-            RegionEpoch = peer.Region.RegionEpoch,
-            Peer = peer.Self,
-        };
+        request.Context = peer.NewContext(APIVersion.V2);
         how(request.Context);
         return await _cluster.Client.Selection(node, "kv").Ask<T>(request, _timeout);
     }

@@ -1,10 +1,10 @@
 using Akka.Actor;
 using Google.Protobuf;
 using TiKvActors.Actors.Tests.Harness;
+using TiKvActors.Actors.Tests.Placement;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Storage;
 using Reason = TiKvActors.Protocol.Kvrpcpb.WriteConflict.Types.Reason;
 
@@ -69,9 +69,7 @@ public sealed class TransactionTests(ThreeNodes shared)
     public async Task Commits_are_visible_immediately_after_a_read_with_a_timestamp_ahead_of_PD()
     {
         await using var cluster = await UseOwnClusterAsync();
-        await using var tikv = await ActorClient.ConnectAsync(
-            string.Join(',', _cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}"))
-        );
+        await using var tikv = await ActorClient.ConnectAsync(_cluster.Endpoints);
         var client = tikv.Transactions;
         var now = (await client.SnapshotAsync()).Timestamp;
         var future = new Client.Transactions.Snapshot(
@@ -435,26 +433,14 @@ public sealed class TransactionTests(ThreeNodes shared)
         where T : class, IRegionResponse
     {
         var leader = await _cluster.LeaderOfAsync(RegionKey);
-        request.Context = new Context
-        {
-            ApiVersion = APIVersion.V1,
-            RegionId = leader.Status.Region.Id,
-            RegionEpoch = leader.Status.Region.RegionEpoch,
-            Peer = leader.Status.Self,
-        };
+        request.Context = leader.Status.NewContext(APIVersion.V1);
         return await _cluster.Client.Selection(leader.Node, "kv").Ask<T>(request, _timeout);
     }
 
     private async Task<ulong> TimestampAsync()
     {
         var pd = _cluster.Client.Selection(_cluster.Node(1), "pd");
-        var identity = await pd.Ask<GetClusterIdentityResponse>(
-            new GetClusterIdentityRequest { Header = new RequestHeader() },
-            _timeout
-        );
-        var header = new RequestHeader { ClusterId = identity.Header.ClusterId };
-        var issued = (await pd.Ask<TsoResponse>(new TsoRequest { Header = header, Count = 1 }, _timeout)).Timestamp;
-        return (ulong)TimestampLayout.Compose(issued.Physical, issued.Logical);
+        return (ulong)await pd.TimestampAsync(await pd.ClusterIdAsync());
     }
 
     private Mutation Put(string key, string value) =>
