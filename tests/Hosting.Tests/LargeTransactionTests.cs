@@ -6,7 +6,8 @@ namespace TiKvActors.Hosting.Tests;
 
 /// <summary>Tests transactions with so many keys that their commit takes a while.</summary>
 [Trait("Tier", "Full")]
-public class LargeTransactionTests
+[Collection<SharedPlayground>]
+public class LargeTransactionTests(SharedPlayground shared)
 {
     private const int Keys = 50_000;
 
@@ -53,13 +54,12 @@ public class LargeTransactionTests
     [Fact]
     public async Task Large_transaction_that_outlives_its_locks_is_seen_completely_or_not_at_all()
     {
-        await using var playground = await PlaygroundProcess.StartAsync("--ephemeral");
+        var (name, tikvOfReader) = await shared.CreateKeyspaceAsync();
         await using var tikv = await TikvClient.ConnectAsync(
-            playground.Endpoint,
-            new TikvClientOptions { LockTtl = TimeSpan.FromSeconds(1) }
+            shared.Endpoint,
+            new TikvClientOptions { Keyspace = name, LockTtl = TimeSpan.FromSeconds(1) }
         );
         var writer = tikv.Transactions;
-        await using var tikvOfReader = await TikvClient.ConnectAsync(playground.Endpoint);
         var reader = tikvOfReader.Transactions;
         var writing = CommitsAsync(writer);
         var counts = new List<int>();

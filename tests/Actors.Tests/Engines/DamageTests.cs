@@ -19,12 +19,7 @@ public sealed class DamageTests
         await load.ProgressAsync(100);
         var leader = await cluster.LeaderOfAsync("a");
         var before = leader.Node.Tikv.Engines;
-        var failures = 0;
-        leader.Node.Tikv.FailPoints.Set(FailPoints.JournalCommit, () =>
-        {
-            if (Interlocked.Increment(ref failures) == 1)
-                throw new IOException("disk error made by a test");
-        });
+        OneFailure.At(FailPoints.JournalCommit, leader.Node);
         await load.ProgressAsync(100);
         await Eventually.TrueAsync(
             () => leader.Node.Tikv.Engines is { } engines && engines != before,
@@ -93,12 +88,7 @@ public sealed class DamageTests
                 throw new IOException("a sync that fails, made by a test");
         });
         await load.ProgressAsync(50);
-        var failures = 0;
-        store.Tikv.FailPoints.Set(StoreFailPoints.BeforeApplierWrite, () =>
-        {
-            if (Interlocked.Increment(ref failures) == 1)
-                throw new IOException("disk error made by a test");
-        });
+        OneFailure.At(StoreFailPoints.BeforeApplierWrite, store);
         await Eventually.TrueAsync(
             () => store.Tikv.Engines is { } engines && engines != before,
             "the engines were reopened"
@@ -130,14 +120,9 @@ public sealed class DamageTests
         await load.StopAsync();
 
         away.Start();
-        var hits = 0;
-        away.Tikv.FailPoints.Set(step, () =>
-        {
-            if (Interlocked.Increment(ref hits) == 1)
-                throw new IOException("crash made by a test");
-        });
+        var failure = OneFailure.At(step, away);
         await cluster.AllReplicasAreEqualAsync();
-        Assert.True(hits >= 1, "no snapshot was installed");
+        Assert.True(failure.HasHappened, "no snapshot was installed");
         await load.EveryAcknowledgedWriteIsThereAsync();
     }
 
@@ -167,14 +152,9 @@ public sealed class DamageTests
         // The store has no replica of the meta group, and clients write only to the region that is to fail.
         await using var load = new WriteLoad(cluster.Client, letters: "abcdefgh");
         await load.ProgressAsync(50);
-        var failures = 0;
-        store.Tikv.FailPoints.Set(StoreFailPoints.BeforeApplierWrite, () =>
-        {
-            if (Interlocked.Increment(ref failures) == 1)
-                throw new IOException("disk error made by a test");
-        });
+        var failure = OneFailure.At(StoreFailPoints.BeforeApplierWrite, store);
         await Eventually.TrueAsync(() => router.Find(failing.Status.Region.Id) is null, "the peer has stopped");
-        Assert.True(failures > 0);
+        Assert.True(failure.HasHappened);
         await cluster.Client.PutAsync("z", "1");
         Assert.Equal("1", await cluster.Client.GetAsync("z"));
         await Eventually.TrueAsync(
@@ -234,59 +214,5 @@ public sealed class DamageTests
             Assert.True(batches * 4 <= load.Acknowledged, figures);
             Assert.True(batches < events, figures);
         }
-    }
-
-    /// <summary>
-    /// A read returns everything that was acknowledged before it began, even while the leader changes.
-    /// </summary>
-    [Fact]
-    [Trait("Tier", "Full")]
-    public async Task Reads_are_never_stale_while_the_leadership_moves()
-    {
-        await using var cluster = await TestCluster.StartAsync();
-        await cluster.Client.PutAsync("clock", "0");
-        var acknowledged = 0;
-        using var stop = new CancellationTokenSource();
-        var writer = Task.Run(async () =>
-        {
-            for (var i = 1; !stop.IsCancellationRequested; i++)
-            {
-                await cluster.Client.PutAsync("clock", $"{i}");
-                Volatile.Write(ref acknowledged, i);
-            }
-        });
-        var reads = 0;
-        var readers = Enumerable
-            .Range(0, 3)
-            .Select(_ =>
-                Task.Run(async () =>
-                {
-                    while (!stop.IsCancellationRequested)
-                    {
-                        var least = Volatile.Read(ref acknowledged);
-                        var seen = int.Parse((await cluster.Client.GetAsync("clock"))!);
-                        Assert.True(seen >= least, $"read {seen} after {least} was acknowledged");
-                        Interlocked.Increment(ref reads);
-                    }
-                })
-            )
-            .ToList();
-
-        for (var i = 0; i < 4; i++)
-        {
-            var goal = Volatile.Read(ref reads) + 50;
-            await Eventually.TrueAsync(
-                () => Volatile.Read(ref reads) >= goal || readers.Exists(r => r.IsFaulted),
-                "reads go on"
-            );
-            var before = await cluster.LeaderOfAsync("clock");
-            var after = await cluster.MoveLeadershipAsync("clock");
-            Assert.NotEqual(before.Status.Self.Id, after.Status.Self.Id);
-            Assert.True(after.Status.Term > before.Status.Term);
-        }
-
-        await stop.CancelAsync();
-        await writer;
-        await Task.WhenAll(readers);
     }
 }

@@ -57,45 +57,19 @@ public sealed class PdTimestampTests : IAsyncDisposable
     {
         var pd = _group.Nodes[0].StartPd();
         await pd.TimestampAsync(await pd.ClusterIdAsync());
-        var read = new MetaQuery
-        {
-            ReadHighestSequenceNr = new MetaQuery.Types.ReadHighestSequenceNr
-            {
-                PersistenceId = PdSettings.PersistenceId,
-            },
-        };
         foreach (var node in _group.Nodes)
         {
             var group = MetaClient.Get(node.System);
             await Eventually.TrueAsync(
                 async () =>
                 {
-                    var last = (await group.QueryAsync(PdSettings.PersistenceId, read)).HighestSequenceNr;
+                    var last = await node.LastPdEventAsync();
                     var now = group.Clock.Now;
                     return group.PdJournal.StoredBy(last) < now;
                 },
                 $"node {node.Number} knows the last event"
             );
         }
-    }
-
-    [Fact]
-    public async Task Minimum_timestamp_is_a_new_timestamp_of_the_only_oracle()
-    {
-        var pd = _group.Nodes[0].StartPd();
-        var cluster = await pd.ClusterIdAsync();
-        var before = await pd.TimestampAsync(cluster);
-        var reply = await pd.AskPdAsync<GetMinTSResponse>(
-            new GetMinTSRequest { Header = new RequestHeader { ClusterId = cluster } }
-        );
-        Assert.Equal(new ResponseHeader { ClusterId = cluster }, reply.Header);
-        var minimum = TimestampLayout.Compose(reply.Timestamp.Physical, reply.Timestamp.Logical);
-        Assert.True(before < minimum && minimum < await pd.TimestampAsync(cluster));
-        var refused = await pd.AskPdAsync<GetMinTSResponse>(
-            new GetMinTSRequest { Header = new RequestHeader { ClusterId = 7 } }
-        );
-        Assert.Equal($"mismatch cluster id, need {cluster} but got 7", refused.Header.Error.Message);
-        Assert.Null(refused.Timestamp);
     }
 
     /// <summary>
@@ -193,10 +167,50 @@ public sealed class PdTimestampTests : IAsyncDisposable
         Assert.InRange((long)state.NowMillis, time - 10_000, time + 600_000);
     }
 
+    /// <summary>Persists every message that it receives as an event of PD.</summary>
+    private sealed class PdJournal : UntypedPersistentActor
+    {
+        public PdJournal()
+        {
+            JournalPluginId = "akka.persistence.journal.replicated";
+            SnapshotPluginId = "akka.persistence.snapshot-store.replicated";
+        }
+
+        public override string PersistenceId => PdSettings.PersistenceId;
+
+        protected override void OnRecover(object message) { }
+
+        protected override void OnCommand(object message) => Persist(message, e => Sender.Tell(e));
+    }
+}
+
+/// <summary>Tests the requests for timestamps that leave PD as it is.</summary>
+[Collection<OneNode>]
+public sealed class PdTimestampRequestTests(OneNode shared)
+{
+    [Fact]
+    public async Task Minimum_timestamp_is_a_new_timestamp_of_the_only_oracle()
+    {
+        var pd = shared.Cluster.Node(1).System.ActorSelection("/user/tikv/pd");
+        var cluster = await pd.ClusterIdAsync();
+        var before = await pd.TimestampAsync(cluster);
+        var reply = await pd.AskPdAsync<GetMinTSResponse>(
+            new GetMinTSRequest { Header = new RequestHeader { ClusterId = cluster } }
+        );
+        Assert.Equal(new ResponseHeader { ClusterId = cluster }, reply.Header);
+        var minimum = TimestampLayout.Compose(reply.Timestamp.Physical, reply.Timestamp.Logical);
+        Assert.True(before < minimum && minimum < await pd.TimestampAsync(cluster));
+        var refused = await pd.AskPdAsync<GetMinTSResponse>(
+            new GetMinTSRequest { Header = new RequestHeader { ClusterId = 7 } }
+        );
+        Assert.Equal($"mismatch cluster id, need {cluster} but got 7", refused.Header.Error.Message);
+        Assert.Null(refused.Timestamp);
+    }
+
     [Fact]
     public async Task Request_with_an_invalid_count_or_for_another_cluster_is_refused()
     {
-        var pd = _group.Nodes[0].StartPd();
+        var pd = shared.Cluster.Node(1).System.ActorSelection("/user/tikv/pd");
         var cluster = await pd.ClusterIdAsync();
         foreach (var count in new[] { 0u, 262_145u })
         {
@@ -217,22 +231,6 @@ public sealed class PdTimestampTests : IAsyncDisposable
             }
         );
         Assert.Contains("mismatch cluster id", other.Header.Error.Message);
-    }
-
-    /// <summary>Persists every message that it receives as an event of PD.</summary>
-    private sealed class PdJournal : UntypedPersistentActor
-    {
-        public PdJournal()
-        {
-            JournalPluginId = "akka.persistence.journal.replicated";
-            SnapshotPluginId = "akka.persistence.snapshot-store.replicated";
-        }
-
-        public override string PersistenceId => PdSettings.PersistenceId;
-
-        protected override void OnRecover(object message) { }
-
-        protected override void OnCommand(object message) => Persist(message, e => Sender.Tell(e));
     }
 }
 

@@ -12,19 +12,22 @@ using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Actors.Tests.Requests;
 
-public sealed class ReaderTests
+[Collection<ThreeNodes>]
+public sealed class ReaderTests(ThreeNodes shared)
 {
+    private readonly string _key = shared.NewPrefix() + "a";
+
     [Fact]
     public async Task Get_is_answered_while_all_scan_readers_are_busy()
     {
-        await using var cluster = await TestCluster.StartAsync();
-        await cluster.Client.PutAsync("a", "1");
-        var leader = await cluster.LeaderOfAsync("a");
+        var cluster = shared.Cluster;
+        await cluster.Client.PutAsync(_key, "1");
+        var leader = await cluster.LeaderOfAsync(_key);
         var services = leader.Node.Tikv.Store!;
-        using var release = new ManualResetEventSlim();
+        var release = new TaskCompletionSource();
         var scans = Enumerable
             .Range(0, leader.Node.Tikv.Settings.Store.ScanReaders)
-            .Select(_ => new HeldScan(leader.Status, release))
+            .Select(_ => new HeldScan(leader.Status, release.Task))
             .ToList();
         try
         {
@@ -33,36 +36,36 @@ public sealed class ReaderTests
                 () => scans.TrueForAll(s => s.HasBegun),
                 $"every reader of scans holds one ({string.Join("; ", scans.Select(s => s.Failure))})"
             );
-            var behind = new HeldScan(leader.Status, release);
+            var behind = new HeldScan(leader.Status, release.Task);
             services.Router.Find(leader.Status.Region.Id)!.Tell(new PeerMessage.Submit([behind]), ActorRefs.NoSender);
 
             for (var i = 0; i < 20; i++)
             {
-                await cluster.Client.PutAsync("a", $"{i}");
-                Assert.Equal($"{i}", await GetFromReaderAsync(cluster, "a"));
+                await cluster.Client.PutAsync(_key, $"{i}");
+                Assert.Equal($"{i}", await GetFromReaderAsync(cluster, _key));
             }
 
             Assert.False(behind.HasBegun);
-            release.Set();
+            release.TrySetResult();
             await Eventually.TrueAsync(() => behind.HasBegun, "the scan that waited continues");
         }
         finally
         {
-            release.Set();
+            release.TrySetResult();
         }
     }
 
     [Fact]
     public async Task Get_is_answered_while_transaction_commands_search_for_keys()
     {
-        await using var cluster = await TestCluster.StartAsync();
-        await cluster.Client.PutAsync("a", "1");
-        var leader = await cluster.LeaderOfAsync("a");
+        var cluster = shared.Cluster;
+        await cluster.Client.PutAsync(_key, "1");
+        var leader = await cluster.LeaderOfAsync(_key);
         var services = leader.Node.Tikv.Store!;
-        using var release = new ManualResetEventSlim();
+        var release = new TaskCompletionSource();
         var searches = Enumerable
             .Range(0, leader.Node.Tikv.Settings.Store.PointReaders)
-            .Select(_ => new HeldSearch(leader.Status, release))
+            .Select(_ => new HeldSearch(leader.Status, release.Task))
             .ToList();
         try
         {
@@ -74,11 +77,11 @@ public sealed class ReaderTests
             );
 
             for (var i = 0; i < 20; i++)
-                Assert.Equal("1", await GetFromReaderAsync(cluster, "a"));
+                Assert.Equal("1", await GetFromReaderAsync(cluster, _key));
         }
         finally
         {
-            release.Set();
+            release.TrySetResult();
         }
     }
 
@@ -132,16 +135,7 @@ public sealed class ReaderTests
         return response.Pairs.Single().Value.ToStringUtf8();
     }
 
-    private sealed class DamagedRead(PeerStatus leader)
-        : ReadRequest(
-            new Context
-            {
-                RegionId = leader.Region.Id,
-                RegionEpoch = leader.Region.RegionEpoch,
-                Peer = leader.Self,
-            },
-            TimeSpan.MaxValue
-        )
+    private sealed class DamagedRead(PeerStatus leader) : ReadRequest(leader.NewContext(), TimeSpan.MaxValue)
     {
         private volatile Error? _failure;
 
@@ -162,16 +156,8 @@ public sealed class ReaderTests
     /// <summary>
     /// A transaction command that still searches for its keys. It blocks its reader until the test releases it.
     /// </summary>
-    private sealed class HeldSearch(PeerStatus leader, ManualResetEventSlim release)
-        : LatchedRequest(
-            new Context
-            {
-                RegionId = leader.Region.Id,
-                RegionEpoch = leader.Region.RegionEpoch,
-                Peer = leader.Self,
-            },
-            TimeSpan.MaxValue
-        )
+    private sealed class HeldSearch(PeerStatus leader, Task release)
+        : LatchedRequest(leader.NewContext(), TimeSpan.MaxValue)
     {
         private volatile bool _hasBegun;
 
@@ -198,16 +184,7 @@ public sealed class ReaderTests
         public override void FailRead(string reason) => Failure = new Error { Message = reason };
     }
 
-    private sealed class HeldScan(PeerStatus leader, ManualResetEventSlim release)
-        : ReadRequest(
-            new Context
-            {
-                RegionId = leader.Region.Id,
-                RegionEpoch = leader.Region.RegionEpoch,
-                Peer = leader.Self,
-            },
-            TimeSpan.MaxValue
-        )
+    private sealed class HeldScan(PeerStatus leader, Task release) : ReadRequest(leader.NewContext(), TimeSpan.MaxValue)
     {
         private volatile bool _hasBegun;
 

@@ -96,13 +96,7 @@ public sealed class RequestTests(ThreeNodes shared)
     public async Task Request_with_a_wrong_context_gets_the_matching_region_error()
     {
         var leader = await _cluster.LeaderOfAsync(Own("a"));
-        var right = new Context
-        {
-            ApiVersion = APIVersion.V2,
-            RegionId = leader.Status.Region.Id,
-            RegionEpoch = leader.Status.Region.RegionEpoch,
-            Peer = leader.Status.Self,
-        };
+        var right = leader.Status.NewContext(APIVersion.V2);
         var follower = leader.Status.Region.Peers.First(p => p.Id != leader.Status.Self.Id);
         var followerNode = _cluster.Nodes.First(n => n.StoreId == follower.StoreId);
 
@@ -268,13 +262,7 @@ public sealed class RequestTests(ThreeNodes shared)
     public async Task Batch_commands_are_each_answered_once_under_their_request_id()
     {
         var leader = await _cluster.LeaderOfAsync(Own("a"));
-        var context = new Context
-        {
-            ApiVersion = APIVersion.V2,
-            RegionId = leader.Status.Region.Id,
-            RegionEpoch = leader.Status.Region.RegionEpoch,
-            Peer = leader.Status.Self,
-        };
+        var context = leader.Status.NewContext(APIVersion.V2);
         var batch = new BatchCommandsRequest();
         for (ulong id = 1; id <= 100; id++)
         {
@@ -342,6 +330,59 @@ public sealed class RequestTests(ThreeNodes shared)
         }
 
         Assert.Equal("4", await Client.GetAsync(Own("counter")));
+    }
+
+    /// <summary>
+    /// A read returns everything that was acknowledged before it began, even while the leader changes.
+    /// </summary>
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Reads_are_never_stale_while_the_leadership_moves()
+    {
+        await Client.PutAsync(Own("clock"), "0");
+        var acknowledged = 0;
+        using var stop = new CancellationTokenSource();
+        var writer = Task.Run(async () =>
+        {
+            for (var i = 1; !stop.IsCancellationRequested; i++)
+            {
+                await Client.PutAsync(Own("clock"), $"{i}");
+                Volatile.Write(ref acknowledged, i);
+            }
+        });
+        var reads = 0;
+        var readers = Enumerable
+            .Range(0, 3)
+            .Select(_ =>
+                Task.Run(async () =>
+                {
+                    while (!stop.IsCancellationRequested)
+                    {
+                        var least = Volatile.Read(ref acknowledged);
+                        var seen = int.Parse((await Client.GetAsync(Own("clock")))!);
+                        Assert.True(seen >= least, $"read {seen} after {least} was acknowledged");
+                        Interlocked.Increment(ref reads);
+                    }
+                })
+            )
+            .ToList();
+
+        for (var i = 0; i < 4; i++)
+        {
+            var goal = Volatile.Read(ref reads) + 50;
+            await Eventually.TrueAsync(
+                () => Volatile.Read(ref reads) >= goal || readers.Exists(r => r.IsFaulted),
+                "reads go on"
+            );
+            var before = await _cluster.LeaderOfAsync(Own("clock"));
+            var after = await _cluster.MoveLeadershipAsync(Own("clock"));
+            Assert.NotEqual(before.Status.Self.Id, after.Status.Self.Id);
+            Assert.True(after.Status.Term > before.Status.Term);
+        }
+
+        await stop.CancelAsync();
+        await writer;
+        await Task.WhenAll(readers);
     }
 
     [Fact]

@@ -30,9 +30,9 @@ public sealed class GarbageCollectionTests
     public async Task Garbage_collection_deletes_old_versions_except_those_that_a_transaction_still_reads()
     {
         await using var cluster = await TestCluster.StartAsync(config: ByHand);
-        await using var tikv = await ActorClient.ConnectAsync(EndpointsOf(cluster), _registersSoon);
+        await using var tikv = await ActorClient.ConnectAsync(cluster.Endpoints, _registersSoon);
         var client = tikv.Transactions;
-        await using var tikvOfAdmin = await ActorClient.ConnectAsync(EndpointsOf(cluster));
+        await using var tikvOfAdmin = await ActorClient.ConnectAsync(cluster.Endpoints);
         var admin = tikvOfAdmin.Admin;
         foreach (var version in new[] { "0", "1", "2" })
             await WriteAsync(client, version);
@@ -77,9 +77,9 @@ public sealed class GarbageCollectionTests
         await using var cluster = await TestCluster.StartAsync(
             config: $"{ByHand}\ntikv.internal.region.lasting-lock-time = 200ms"
         );
-        await using var tikv = await ActorClient.ConnectAsync(EndpointsOf(cluster), _registersSoon);
+        await using var tikv = await ActorClient.ConnectAsync(cluster.Endpoints, _registersSoon);
         var client = tikv.Transactions;
-        await using var tikvOfAdmin = await ActorClient.ConnectAsync(EndpointsOf(cluster));
+        await using var tikvOfAdmin = await ActorClient.ConnectAsync(cluster.Endpoints);
         var admin = tikvOfAdmin.Admin;
         await using var held = await client.BeginAsync(new TransactionOptions { Pessimistic = true });
         await held.LockAsync([Key(1), Key(2)]);
@@ -107,7 +107,7 @@ public sealed class GarbageCollectionTests
     public async Task Garbage_collection_runs_without_an_operator()
     {
         await using var cluster = await TestCluster.StartAsync(config: Quick);
-        await using var tikv = await ActorClient.ConnectAsync(EndpointsOf(cluster));
+        await using var tikv = await ActorClient.ConnectAsync(cluster.Endpoints);
         var client = tikv.Transactions;
         await WriteAsync(client, "1");
         await WriteAsync(client, "2");
@@ -142,15 +142,15 @@ public sealed class GarbageCollectionTests
                 + "tikv.internal { gc.lock-check-interval = 200ms, region.lasting-lock-time = 200ms }"
         );
         await using var tikv = await ActorClient.ConnectAsync(
-            EndpointsOf(cluster),
+            cluster.Endpoints,
             new TikvClientOptions { LockTtl = TimeSpan.FromSeconds(1) }
         );
         var client = tikv.Transactions;
-        await using var tikvOfAdmin = await ActorClient.ConnectAsync(EndpointsOf(cluster));
+        await using var tikvOfAdmin = await ActorClient.ConnectAsync(cluster.Endpoints);
         var admin = tikvOfAdmin.Admin;
         await WriteAsync(client, "1");
         await using var tikvOfDying = await ActorClient.ConnectAsync(
-            EndpointsOf(cluster),
+            cluster.Endpoints,
             new TikvClientOptions
             {
                 // The client sends no heartbeat for its locks.
@@ -179,7 +179,7 @@ public sealed class GarbageCollectionTests
     public async Task New_PD_finishes_the_garbage_collection_that_its_predecessor_began()
     {
         await using var cluster = await TestCluster.StartAsync(config: ByHand);
-        await using var tikv = await ActorClient.ConnectAsync(EndpointsOf(cluster));
+        await using var tikv = await ActorClient.ConnectAsync(cluster.Endpoints);
         var client = tikv.Transactions;
         var admin = tikv.Admin;
         await WriteAsync(client, "1");
@@ -187,8 +187,7 @@ public sealed class GarbageCollectionTests
         await Task.WhenAll(cluster.Node(2).StopAsync(), cluster.Node(3).StopAsync());
         var begun = (await admin.Gc.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync())).NewTxnSafePoint;
         await cluster.Node(1).StopAsync();
-        foreach (var node in cluster.Nodes)
-            node.Start();
+        cluster.Start();
         // Wait for the end of the run before counting the versions, because the last writes may not be applied on any
         // store yet.
         await Eventually.TrueAsync(
@@ -202,16 +201,23 @@ public sealed class GarbageCollectionTests
 
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Regions_without_garbage_get_no_request_during_a_collection()
+    public async Task Region_whose_garbage_is_gone_says_so_on_all_replicas_and_gets_no_more_requests()
     {
         await using var cluster = await TestCluster.StartAsync(config: $"{ByHand}\n{CountingMailbox.Hocon}");
-        await using var tikv = await ActorClient.ConnectAsync(EndpointsOf(cluster));
+        await using var tikv = await ActorClient.ConnectAsync(cluster.Endpoints);
         var client = tikv.Transactions;
         var admin = tikv.Admin;
         await WriteAsync(client, "1");
+        await WriteAsync(client, "2");
+        await VersionsAreLeftAsync(cluster, 2 * Keys);
+        Assert.All(cluster.Running, node => Assert.True(TalliedVersions(node) >= 2 * Keys));
+
+        await admin.Gc.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync());
+        await Eventually.TrueAsync(() => cluster.Running.Sum(TalliedVersions) == 0, "no replica counts old versions");
+        Assert.All(cluster.Running, node => Assert.Equal(Keys, Count(node, ColumnFamily.Write)));
         // The first runs search every region, and its log is compacted once more. Repeat until a run leaves all regions
         // alone.
-        for (var runs = 1; ; runs++)
+        for (var runs = 2; ; runs++)
         {
             var before = RequestsOf(cluster);
             var begun = (await admin.Gc.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync())).NewTxnSafePoint;
@@ -227,29 +233,13 @@ public sealed class GarbageCollectionTests
 
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task All_replicas_learn_that_a_region_has_no_more_garbage()
-    {
-        await using var cluster = await TestCluster.StartAsync(config: ByHand);
-        await using var tikv = await ActorClient.ConnectAsync(EndpointsOf(cluster));
-        await WriteAsync(tikv.Transactions, "1");
-        await WriteAsync(tikv.Transactions, "2");
-        await VersionsAreLeftAsync(cluster, 2 * Keys);
-        Assert.All(cluster.Running, node => Assert.True(TalliedVersions(node) >= 2 * Keys));
-
-        await tikv.Admin.Gc.AdvanceTxnSafePointAsync(await tikv.Admin.GetTimestampAsync());
-        await Eventually.TrueAsync(() => cluster.Running.Sum(TalliedVersions) == 0, "no replica counts old versions");
-        Assert.All(cluster.Running, node => Assert.Equal(Keys, Count(node, ColumnFamily.Write)));
-    }
-
-    [Fact]
-    [Trait("Tier", "Full")]
     public async Task Space_of_a_few_large_values_among_many_small_ones_is_returned()
     {
         await using var cluster = await TestCluster.StartAsync(
             nodes: 1,
             $"{ByHand}\ntikv.internal.disk.reclaim-interval = 200ms"
         );
-        await using var tikv = await ActorClient.ConnectAsync(EndpointsOf(cluster));
+        await using var tikv = await ActorClient.ConnectAsync(cluster.Endpoints);
         var engine = cluster.Node(1).Tikv.Engines!.Data;
         await ForEachAsync(20_000, (transaction, key) => transaction.PutAsync(key, "small"));
         await ForEachAsync(100, (transaction, key) =>
@@ -283,9 +273,6 @@ public sealed class GarbageCollectionTests
 
     private static long RequestsOf(TestCluster cluster) =>
         cluster.Running.Sum(n => CountingMailbox.Of(n.System).Requests);
-
-    private static string EndpointsOf(TestCluster cluster) =>
-        string.Join(',', cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}"));
 
     private static byte[] Key(int number) => Encoding.ASCII.GetBytes($"key:{number:D3}");
 

@@ -8,7 +8,8 @@ namespace TiKvActors.Hosting.Tests.Pages;
 /// Sends the requests of <c>pd-ctl keyspace</c>. tests/Conformance/node/pd.js has the other pages, in API mode v1.
 /// </summary>
 [Trait("Tier", "Full")]
-public sealed class KeyspacePageTests : IDisposable
+[Collection<SharedPlayground>]
+public sealed class KeyspacePageTests(SharedPlayground playground) : IDisposable
 {
     private readonly HttpClient _http = new();
 
@@ -17,7 +18,6 @@ public sealed class KeyspacePageTests : IDisposable
     [Fact]
     public async Task Keyspace_is_created_shown_listed_and_disabled()
     {
-        await using var playground = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
         _http.BaseAddress = new Uri($"http://{playground.Endpoint}/pd/api/");
         var refusal = await SendAsync(
             HttpMethod.Post,
