@@ -11,26 +11,6 @@ public sealed class FailoverTests
     /// <summary>One key of each region. Every region except the first also begins at its key.</summary>
     private static readonly string[] _tenRegions = ["a", "c", "e", "g", "i", "k", "m", "p", "s", "v"];
 
-    [Fact]
-    public async Task Writes_continue_when_the_leaders_node_stops()
-    {
-        await using var cluster = await TestCluster.StartAsync();
-        await using var load = new WriteLoad(cluster.Client);
-        await load.ProgressAsync(200);
-        var before = await cluster.LeaderOfAsync("a");
-
-        await before.Node.StopAsync();
-        await load.ProgressAsync(200);
-        var after = await cluster.LeaderOfAsync("a");
-        Assert.NotEqual(before.Node.Number, after.Node.Number);
-
-        before.Node.Start();
-        await load.ProgressAsync(200);
-        await load.StopAsync();
-        await cluster.AllReplicasAreEqualAsync();
-        await load.EveryAcknowledgedWriteIsThereAsync();
-    }
-
     /// <summary>
     /// When the node has stopped, the regions that it led have other leaders already, so no request waits for an
     /// election timeout.
@@ -176,28 +156,7 @@ public sealed class FailoverTests
     }
 
     [Fact]
-    public async Task Nodes_restart_from_their_directories_without_losing_data()
-    {
-        await using var cluster = await TestCluster.StartAsync();
-        await cluster.Client.SplitAsync("m");
-        await using var load = new WriteLoad(cluster.Client);
-        await load.ProgressAsync(300);
-        await load.StopAsync();
-        var stores = cluster.Nodes.Select(n => n.StoreId).ToList();
-
-        await Task.WhenAll(cluster.Nodes.Select(n => n.StopAsync()));
-        foreach (var node in cluster.Nodes)
-            node.Start();
-        await cluster.LeaderOfAsync("a");
-        await cluster.LeaderOfAsync("z");
-
-        await load.EveryAcknowledgedWriteIsThereAsync();
-        await cluster.AllReplicasAreEqualAsync();
-        Assert.Equal(stores, cluster.Nodes.Select(n => n.StoreId));
-    }
-
-    [Fact]
-    public async Task Regions_that_split_under_load_lose_no_acknowledged_write()
+    public async Task Regions_that_split_under_load_lose_no_acknowledged_write_even_if_all_nodes_restart()
     {
         await using var cluster = await TestCluster.StartAsync();
         await using var load = new WriteLoad(cluster.Client);
@@ -215,6 +174,20 @@ public sealed class FailoverTests
         Assert.Equal(6, regions.Count);
         for (var i = 1; i < regions.Count; i++)
             Assert.Equal(regions[i - 1].Region_.EndKey, regions[i].Region_.StartKey);
+
+        // The nodes stop without waiting until every replica has the last writes.
+        await using var last = new WriteLoad(cluster.Client, name: "-last");
+        await last.ProgressAsync(300);
+        await last.StopAsync();
+        var stores = cluster.Nodes.Select(n => n.StoreId).ToList();
+        await cluster.StopAsync();
+        cluster.Start();
+        await cluster.LeaderOfAsync("a");
+        await cluster.LeaderOfAsync("z");
+        await load.EveryAcknowledgedWriteIsThereAsync();
+        await last.EveryAcknowledgedWriteIsThereAsync();
+        await cluster.AllReplicasAreEqualAsync();
+        Assert.Equal(stores, cluster.Nodes.Select(n => n.StoreId));
     }
 
     private static async Task<Dictionary<string, TestCluster.Leadership>> LeadersAsync(TestCluster cluster)

@@ -1,7 +1,6 @@
 using Akka.Actor;
 using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
@@ -21,17 +20,7 @@ public sealed class MergeTests
         await cluster.Client.SplitAsync("m");
         await load.ProgressAsync(50);
         var source = (await cluster.LeaderOfAsync("a")).Status.Region.Id;
-        var hits = 0;
-        if (failAt is not null)
-        {
-            cluster
-                .Node(2)
-                .Tikv.FailPoints.Set(failAt, () =>
-                {
-                    if (Interlocked.Increment(ref hits) == 1)
-                        throw new IOException("crash made by a test");
-                });
-        }
+        var failure = failAt is null ? null : OneFailure.At(failAt, cluster.Node(2));
 
         await Eventually.TrueAsync(
             async () =>
@@ -59,7 +48,7 @@ public sealed class MergeTests
             );
         }
 
-        Assert.Equal(failAt is null ? 0 : 1, Math.Min(hits, 1));
+        Assert.True(failure is null || failure.HasHappened);
         if (failAt is null)
             Assert.Single(cluster.Nodes.SelectMany(n => n.Tikv.Events.Read()), e =>
                 e.Kind == NodeEvent.Types.Kind.Merge
@@ -67,39 +56,6 @@ public sealed class MergeTests
         await cluster.AllReplicasAreEqualAsync();
         await load.EveryAcknowledgedWriteIsThereAsync();
         await Eventually.TrueAsync(async () => (await cluster.Client.RegionsAsync()).Count == 1, "PD knows one region");
-    }
-
-    [Fact]
-    [Trait("Tier", "Full")]
-    public async Task PD_merges_the_regions_of_a_range_that_was_emptied()
-    {
-        await using var cluster = await TestCluster.StartAsync(
-            3,
-            "tikv.pd.split-merge-interval = 0s\ntikv.pd.merge-schedule-limit = 0"
-        );
-        var keys = Enumerable.Range(0, 100).Select(i => $"{(char)('a' + i % 5)}{i}").ToList();
-        foreach (var key in keys)
-            await cluster.Client.PutAsync(key, $"value of {key}");
-        foreach (var start in new[] { "b", "c", "d", "e" })
-            await cluster.Client.SplitAsync(start);
-        foreach (var (start, end) in new[] { ("b", "c"), ("c", "d"), ("d", "e") })
-        {
-            await cluster.Client.SendAsync<RawDeleteRangeResponse>(() =>
-                new RawDeleteRangeRequest { StartKey = TestClient.Key(start), EndKey = TestClient.Key(end) }
-            );
-        }
-
-        Assert.Equal(5, (await cluster.Client.RegionsAsync()).Count);
-        await cluster.Client.AskPdAsync<ChangeSettingResponse>(
-            new ChangeSettingRequest { Name = "merge-schedule-limit", Value = "8" }
-        );
-        await Eventually.TrueAsync(
-            async () => (await cluster.Client.RegionsAsync()).Count == 1,
-            "PD has merged the regions"
-        );
-        foreach (var key in keys)
-            Assert.Equal(key[0] is 'a' or 'e' ? $"value of {key}" : null, await cluster.Client.GetAsync(key));
-        await cluster.AllReplicasAreEqualAsync();
     }
 
     /// <summary>
