@@ -281,11 +281,10 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
     [Fact]
     public async Task Store_accepts_transactions_right_after_timestamps_were_raised_by_a_month()
     {
-        await using var server = new ServerCluster(1, print) { Settings = "--api v1", HasManagement = true };
-        await server.StartAsync(0);
-        await using var client = await server.ConnectAsync();
+        await using var cluster = await EmbeddedCluster.StartAsync("v1");
+        var client = cluster.Client;
         await FillAsync(client);
-        using var channel = ServerCluster.ChannelTo(server.PdOf(0));
+        using var channel = ServerCluster.ChannelTo(cluster.Endpoint);
         var (pd, header) = await ConnectAsync(channel);
         var ahead = (ulong)TimestampLayout.Compose(DateTimeOffset.UtcNow.AddDays(30).ToUnixTimeMilliseconds(), 0);
         await pd.RaiseTimestampsAsync(new RaiseTimestampsRequest { Header = header, Timestamp = ahead });

@@ -75,7 +75,7 @@ public sealed class ClusterRestoreTests : BackupTestBase
     [Fact]
     public async Task Backup_without_policies_is_restored_with_a_warning()
     {
-        await using var cluster = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
+        await using var cluster = await EmbeddedCluster.StartAsync();
         var backup = await cluster.Client.Backups.CreateAsync(Location);
         var (manifest, content) = await Location.FilesOf(backup.Name, key: null).ReadCompleteAsync(default);
         await Location
@@ -93,7 +93,7 @@ public sealed class ClusterRestoreTests : BackupTestBase
     [InlineData("v1ttl", KeyKinds.Raw)]
     public async Task Cluster_without_keyspaces_is_restored_with_all_column_families(string mode, KeyKinds kind)
     {
-        await using var source = await PlaygroundProcess.StartAsync($"--ephemeral --stores 1 --api {mode}");
+        await using var source = await EmbeddedCluster.StartAsync(mode);
         Assert.Equal(0, (await source.Client.Backups.CreateAsync(Location)).Keys);
         await FillAsync(source.Client, kind);
         await source.Client.Admin.Regions.SplitAsync(
@@ -108,7 +108,7 @@ public sealed class ClusterRestoreTests : BackupTestBase
         var backup = await source.Client.Backups.CreateAsync(Location);
         Assert.Equal(Rows.Count + families.Length, backup.Keys);
 
-        await using var target = await PlaygroundProcess.StartAsync($"--ephemeral --stores 1 --api {mode}");
+        await using var target = await EmbeddedCluster.StartAsync(mode);
         var golden = Path.Combine(Checkout.Root, "tests/Backup.Tests/golden/full");
         var (_, refusal) = await target.RunAsync(1, "restore", golden, "v1-plain");
         Assert.Contains($"has API mode v2, but this cluster has API mode {mode}:", refusal);
@@ -126,7 +126,7 @@ public sealed class ClusterRestoreTests : BackupTestBase
     [Fact]
     public async Task Bulk_load_refuses_a_range_with_keys_in_another_column_family_because_an_abort_would_delete_them()
     {
-        await using var cluster = await PlaygroundProcess.StartAsync("--ephemeral --stores 1 --api v1");
+        await using var cluster = await EmbeddedCluster.StartAsync("v1");
         await PutAsync(cluster.Client, "write");
         await Assert.ThrowsAsync<TargetNotEmptyException>(() => cluster.Client.Imports.LoadAsync(RowsToLoad));
     }
@@ -134,7 +134,7 @@ public sealed class ClusterRestoreTests : BackupTestBase
     [Fact]
     public async Task Backup_begins_again_if_its_versions_were_released_during_an_interruption()
     {
-        await using var cluster = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
+        await using var cluster = await EmbeddedCluster.StartAsync();
         var client = cluster.Client;
         await FillAsync(client, KeyKinds.Transactional);
         await InterruptAsync(
@@ -161,9 +161,7 @@ public sealed class ClusterRestoreTests : BackupTestBase
     [Fact]
     public async Task Bulk_load_follows_the_split_size_of_the_cluster()
     {
-        await using var cluster = await PlaygroundProcess.StartAsync(
-            "--ephemeral --stores 1 --set tikv.region.split-size=1MiB"
-        );
+        await using var cluster = await EmbeddedCluster.StartAsync(settings: "tikv.region.split-size = 1 MiB");
         var rows = Enumerable.Range(0, 20).Select(i => new RawKeyValue($"k{i:00}", new string('v', 100_000)));
         var notices = new List<string>();
 

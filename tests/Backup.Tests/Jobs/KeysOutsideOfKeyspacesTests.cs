@@ -11,8 +11,6 @@ namespace TiKvActors.Backup.Tests.Jobs;
 /// </summary>
 public sealed class KeysOutsideOfKeyspacesTests : BackupTestBase
 {
-    private const string OneStore = "--ephemeral --stores 1";
-
     private static readonly string[] _keys = ["r", "r\u0001", "result", "x", "x\u0001", "x1"];
     private static readonly Context _noKeyspace = new() { ApiVersion = APIVersion.V1 };
 
@@ -20,8 +18,8 @@ public sealed class KeysOutsideOfKeyspacesTests : BackupTestBase
     [Trait("Tier", "Full")]
     public async Task Garbage_collection_and_compaction_keep_the_last_long_value()
     {
-        await using var cluster = await PlaygroundProcess.StartAsync(
-            $"{OneStore} --set tikv.gc.life-time=3s --set tikv.gc.run-interval=1s"
+        await using var cluster = await EmbeddedCluster.StartAsync(
+            settings: "tikv.gc { life-time = 3s, run-interval = 1s }"
         );
         var client = cluster.Client;
         await PutAllAsync(client, "old");
@@ -43,7 +41,7 @@ public sealed class KeysOutsideOfKeyspacesTests : BackupTestBase
     [Trait("Tier", "Full")]
     public async Task Backup_and_the_log_of_a_log_backup_restore_long_values()
     {
-        await using var source = await PlaygroundProcess.StartAsync(OneStore);
+        await using var source = await EmbeddedCluster.StartAsync();
         await FillAsync(source.Client);
         await PutAllAsync(source.Client, "saved");
         await AbandonAsync(source.Client, Bytes("x2"), Bytes("rest"));
@@ -52,14 +50,14 @@ public sealed class KeysOutsideOfKeyspacesTests : BackupTestBase
         await PutAllAsync(source.Client, "logged");
         await source.RunAsync(0, "backup", "log", "stop");
 
-        await using var fromBackup = await PlaygroundProcess.StartAsync(OneStore);
+        await using var fromBackup = await EmbeddedCluster.StartAsync();
         await fromBackup.RunAsync(0, "restore", $"{Location}", "full");
         await AssertAllAsync(fromBackup.Client, "saved");
         Assert.Equal("left", await GetAsync(fromBackup.Client, "rest"));
         await AssertRowsAsync(Rows, fromBackup.Client);
         Assert.Equal("left", (await fromBackup.RunAsync(0, "txn", "get", "rest", "--keyspace=.none")).Output.Trim());
 
-        await using var fromLog = await PlaygroundProcess.StartAsync(OneStore);
+        await using var fromLog = await EmbeddedCluster.StartAsync();
         await fromLog.RunAsync(0, "restore", $"{Location}", "--to", "latest");
         await AssertAllAsync(fromLog.Client, "logged");
     }
@@ -68,7 +66,7 @@ public sealed class KeysOutsideOfKeyspacesTests : BackupTestBase
     [Trait("Tier", "Full")]
     public async Task Diagnosis_reports_hashed_keys_and_the_garbage_collection_of_a_client()
     {
-        await using var cluster = await PlaygroundProcess.StartAsync(OneStore);
+        await using var cluster = await EmbeddedCluster.StartAsync();
         await cluster.Client.Admin.Gc.AdvanceTxnSafePointAsync(await cluster.Client.Admin.GetTimestampAsync());
         foreach (var key in new[] { @"\x81", @"\x92", @"\xa3", @"\xb4" })
             await cluster.RunAsync(0, "txn", "put", key, "v", "--keyspace=.none");
@@ -83,13 +81,13 @@ public sealed class KeysOutsideOfKeyspacesTests : BackupTestBase
     [Trait("Tier", "Full")]
     public async Task Backup_keeps_the_keys_of_a_nameless_keyspace_apart_from_a_later_one()
     {
-        await using var source = await PlaygroundProcess.StartAsync(OneStore);
+        await using var source = await EmbeddedCluster.StartAsync();
         await source.RunAsync(0, "ctl", "keyspace", "create", "blog", "--id=2");
         var put = new RawPutRequest { Key = Bytes("r\0\0\u0001k"), Value = Bytes("of shop") };
         Assert.Empty((await AskAsync<RawPutResponse>(source.Client, put.Key, put.Clone)).Error);
         await source.RunAsync(0, "backup", "create", $"{Location}");
 
-        await using var target = await PlaygroundProcess.StartAsync(OneStore);
+        await using var target = await EmbeddedCluster.StartAsync();
         await target.RunAsync(0, "restore", $"{Location}");
 
         await target.RunAsync(3, "raw", "get", "k", "--keyspace=blog");

@@ -98,7 +98,7 @@ public sealed class NoKeyspaceCommandTests(SharedPlayground cluster) : BackupTes
     [Trait("Tier", "Full")]
     public async Task Restore_of_DEFAULT_is_refused_if_all_keys_lack_a_keyspace_and_warns_if_some_do()
     {
-        await using var own = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
+        await using var own = await EmbeddedCluster.StartAsync();
         string[] restore = ["restore", $"{Location}", "--keyspace=DEFAULT", "--into=r"];
         await own.RunAsync(0, "backup", "log", "start", $"{Location}");
         await own.RunAsync(0, "txn", "put", "a", "1", None);

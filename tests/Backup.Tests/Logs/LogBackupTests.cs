@@ -324,8 +324,9 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
     [Trait("Tier", "Full")]
     public async Task Restore_gives_a_keyspace_the_state_that_it_had_at_that_time()
     {
-        await using var source = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
-        var (name, client) = await source.CreateKeyspaceAsync();
+        await using var source = await EmbeddedCluster.StartAsync();
+        var name = (await source.Client.Admin.Keyspaces.CreateAsync("shop")).Name;
+        var client = source.Open(name);
         await source.RunAsync(0, "backup", "log", "start", $"{Location}");
         await CommitAsync(client, ("k", "v"));
         var whileEnabled = await client.Admin.GetTimestampAsync();
@@ -333,10 +334,10 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
         await ReachesPresentAsync(source.Client, "log");
         await source.RunAsync(0, "backup", "log", "stop");
 
-        await using var target = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
+        await using var target = await EmbeddedCluster.StartAsync();
         await target.RunAsync(0, "restore", $"{Location}", "--to", $"{whileEnabled}");
 
-        Assert.Equal([("k", "v")], await ScanTransactionalAsync(await target.OpenAsync(name)));
+        Assert.Equal([("k", "v")], await ScanTransactionalAsync(target.Open(name)));
     }
 
     internal static async Task ReachesPresentAsync(TikvClient client, string task)

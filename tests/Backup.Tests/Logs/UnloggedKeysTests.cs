@@ -69,7 +69,7 @@ public sealed class UnloggedKeysTests(SharedPlayground cluster) : BackupTestBase
     [Trait("Tier", "Full")]
     public async Task Restore_of_a_cluster_has_the_lasting_keys_of_etcd_and_overwrites_none()
     {
-        await using var source = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
+        await using var source = await EmbeddedCluster.StartAsync();
         using var channel = GrpcChannel.ForAddress($"http://{source.Endpoint}");
         var lease = await new Lease.LeaseClient(channel).LeaseGrantAsync(new() { TTL = 3600 });
         // These need several requests, by their number and by their size. The last one is as large as a put can be.
@@ -94,7 +94,7 @@ public sealed class UnloggedKeysTests(SharedPlayground cluster) : BackupTestBase
         await source.RunAsync(0, "backup", "log", "start", $"{Location}");
         await source.RunAsync(0, "backup", "log", "stop");
 
-        await using var target = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
+        await using var target = await EmbeddedCluster.StartAsync();
         await target.RunAsync(0, "restore", $"{Location}", "all", "--keyspace", "DEFAULT", "--into", "copy");
         Assert.Empty(await ReadAsync(target));
         await PutAsync(target, "k000", "own");
@@ -102,13 +102,13 @@ public sealed class UnloggedKeysTests(SharedPlayground cluster) : BackupTestBase
         Assert.Matches("skipped 1 key of etcd's API .*k000", messages);
         Assert.Equal([("k000", "own"), .. lasting.Skip(1)], await ReadAsync(target));
 
-        await using var fromLog = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
+        await using var fromLog = await EmbeddedCluster.StartAsync();
         await fromLog.RunAsync(0, "restore", $"{Location}", "--to", "latest");
         Assert.Equal(lasting, await ReadAsync(fromLog));
         await AssertRowsAsync(Rows, fromLog.Client);
     }
 
-    private static async Task PutAsync(PlaygroundProcess target, string key, string value, long lease = 0)
+    private static async Task PutAsync(EmbeddedCluster target, string key, string value, long lease = 0)
     {
         using var channel = GrpcChannel.ForAddress($"http://{target.Endpoint}");
         await new KV.KVClient(channel).PutAsync(
@@ -121,7 +121,7 @@ public sealed class UnloggedKeysTests(SharedPlayground cluster) : BackupTestBase
         );
     }
 
-    private static async Task<List<(string, string)>> ReadAsync(PlaygroundProcess target)
+    private static async Task<List<(string, string)>> ReadAsync(EmbeddedCluster target)
     {
         using var channel = GrpcChannel.ForAddress($"http://{target.Endpoint}");
         var all = new RangeRequest { Key = ByteString.CopyFrom(0), RangeEnd = ByteString.CopyFrom(0) };
