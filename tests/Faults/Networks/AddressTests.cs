@@ -42,9 +42,9 @@ public sealed class AddressTests : IDisposable
         Assert.Contains($"console https://[::1]:{Port(8558, 0)}", first.Output, StringComparison.Ordinal);
 
         string[] client = ["--endpoint", $"::1:{Port(2379, 1)}", "--cacert", ca, "--cert", pem, "--key", key];
-        await RunAsync(["raw", "put", "key", "value", .. client]);
-        Assert.Equal("value", await RunAsync(["raw", "get", "key", .. client]));
-        await RunAsync(["ctl", "cluster", "leave", $"::1:{Port(2551, 0)}", .. client]);
+        await Programs.RunTkvAsync(0, ["raw", "put", "key", "value", .. client]);
+        Assert.Equal("value\n", (await Programs.RunTkvAsync(0, ["raw", "get", "key", .. client])).Output);
+        await Programs.RunTkvAsync(0, ["ctl", "cluster", "leave", $"::1:{Port(2551, 0)}", .. client]);
         Assert.Equal(0, await first.ExitAsync());
     }
 
@@ -118,12 +118,5 @@ public sealed class AddressTests : IDisposable
         var sources = _directory.File("nsswitch.conf");
         var mounts = $"mount --bind {hosts} /etc/hosts && mount --bind {sources} /etc/nsswitch.conf";
         return new TkvProcess(arguments, within: $"unshare --mount sh -c \"{mounts} && exec \\\"$@\\\"\" sh");
-    }
-
-    private static async Task<string> RunAsync(string[] arguments)
-    {
-        var (exitCode, output, error) = await Programs.TryTkvAsync(arguments);
-        Assert.True(exitCode == 0, error);
-        return output.TrimEnd();
     }
 }

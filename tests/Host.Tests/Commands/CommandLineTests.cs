@@ -1,9 +1,7 @@
-using System.CommandLine;
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
 using TiKvActors.Client;
-using TiKvActors.Host.Commands;
 using TiKvActors.Host.Commands.Data;
 using TiKvActors.Host.Terminal;
 
@@ -31,12 +29,7 @@ public class CommandLineTests(SharedPlayground cluster)
     public async Task Compact_reports_the_size_of_each_store_and_keeps_the_data()
     {
         await RunAsync("raw", "put", "compacted", "stays");
-        var (exitCode, output, _) = await RunAsync("ctl", "compact", "--json");
-        Assert.Equal(0, exitCode);
-        var stores = output
-            .Split('\n', StringSplitOptions.RemoveEmptyEntries)
-            .Select(s => JsonDocument.Parse(s).RootElement)
-            .ToList();
+        var stores = await JsonAsync("ctl", "compact");
         Assert.Equal(
             (await JsonAsync("ctl", "store", "list")).Select(s => s.GetProperty("id").GetUInt64()),
             stores.Select(s => s.GetProperty("store").GetUInt64())
@@ -389,46 +382,21 @@ public class CommandLineTests(SharedPlayground cluster)
         // The second time, there is nothing left to split.
         Assert.Equal(["other-split", "twice-split"], await SplitAsync());
 
-        async Task<List<string?>> SplitAsync()
-        {
-            var (exitCode, output, error) = await RunAsync(
-                "ctl",
-                "region",
-                "split",
-                "twice-split",
-                "twice-split",
-                "other-split",
-                "--json"
+        async Task<List<string?>> SplitAsync() =>
+            (await JsonAsync("ctl", "region", "split", "twice-split", "twice-split", "other-split")).ConvertAll(
+                region => region.GetProperty("start").GetString()
             );
-            Assert.Equal((0, ""), (exitCode, error));
-            return
-            [
-                .. output
-                    .TrimEnd('\n')
-                    .Split('\n')
-                    .Select(line => JsonDocument.Parse(line).RootElement.GetProperty("start").GetString()),
-            ];
-        }
     }
 
     [Fact]
     public async Task Regions_are_listed_shown_and_split()
     {
-        var before = (await RunAsync("ctl", "region", "list", "--json"))
-            .Output.Split('\n', StringSplitOptions.RemoveEmptyEntries)
-            .Length;
-        var split = await RunAsync("ctl", "region", "split", "zebra", "--json");
-        Assert.Equal((0, ""), (split.ExitCode, split.Error));
-        var right = JsonDocument.Parse(split.Output.TrimEnd('\n').Split('\n')[^1]).RootElement;
+        var before = (await JsonAsync("ctl", "region", "list")).Count;
+        var right = (await JsonAsync("ctl", "region", "split", "zebra"))[^1];
         Assert.Equal("zebra", right.GetProperty("start").GetString());
         await RunAsync("raw", "put", "zebra", "stripes");
         Assert.Equal("stripes\n", (await RunAsync("raw", "get", "zebra")).Output);
-        Assert.Equal(
-            before + 1,
-            (await RunAsync("ctl", "region", "list", "--json"))
-                .Output.Split('\n', StringSplitOptions.RemoveEmptyEntries)
-                .Length
-        );
+        Assert.Equal(before + 1, (await JsonAsync("ctl", "region", "list")).Count);
         var shown = await RunAsync("ctl", "region", "show", right.GetProperty("id").GetUInt64().ToString());
         Assert.Contains("zebra", shown.Output, StringComparison.Ordinal);
         Assert.Equal(3, (await RunAsync("ctl", "region", "show", "999999")).ExitCode);
@@ -614,10 +582,7 @@ public class CommandLineTests(SharedPlayground cluster)
     [Fact]
     public async Task Stores_are_listed_and_shown_and_cannot_be_removed_below_the_number_of_replicas()
     {
-        var listed = (await RunAsync("ctl", "store", "list", "--json"))
-            .Output.Split('\n', StringSplitOptions.RemoveEmptyEntries)
-            .Select(line => JsonDocument.Parse(line).RootElement)
-            .ToList();
+        var listed = await JsonAsync("ctl", "store", "list");
         Assert.Equal(["up", "up", "up"], listed.Select(s => s.GetProperty("state").GetString()));
         var last = listed[^1];
         var id = last.GetProperty("id").GetUInt64().ToString();
@@ -1038,11 +1003,9 @@ public class CommandLineTests(SharedPlayground cluster)
         var (exitCode, output, error) = await RunAsync("ctl", "lock", "--limit", "1000");
         Assert.Equal((0, ""), (exitCode, error));
         Assert.Matches($@"lock:b +pessimistic +{transaction.StartTimestamp} +\d+\.\d s +\d+\.\d s +lock:a", output);
-        var held = (await RunAsync("ctl", "lock", "--limit", "1000", "--json"))
-            .Output.TrimEnd('\n')
-            .Split('\n')
-            .Select(l => JsonDocument.Parse(l).RootElement)
-            .Single(l => l.GetProperty("key").GetString() == "lock:b");
+        var held = (await JsonAsync("ctl", "lock", "--limit", "1000")).Single(l =>
+            l.GetProperty("key").GetString() == "lock:b"
+        );
         Assert.Equal(
             (transaction.StartTimestamp, "lock:a", "pessimistic"),
             (
@@ -1271,13 +1234,8 @@ public class CommandLineTests(SharedPlayground cluster)
     [Fact]
     public async Task Unreachable_endpoint_is_named()
     {
-        var io = (new StringWriter(), new StringWriter());
-        var exitCode = await Tkv.RunAsync(
-            ["raw", "get", "k", "--endpoint", "127.0.0.1:1"],
-            new InvocationConfiguration { Output = io.Item1, Error = io.Item2 }
-        );
-        Assert.Equal(1, exitCode);
-        Assert.Contains("127.0.0.1:1", io.Item2.ToString(), StringComparison.Ordinal);
+        var (_, error) = await Programs.RunTkvAsync(1, "raw", "get", "k", "--endpoint", "127.0.0.1:1");
+        Assert.Contains("127.0.0.1:1", error, StringComparison.Ordinal);
     }
 
     [Theory]

@@ -17,11 +17,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Host.Tests.Server;
 
 /// <summary>Tests the metrics, the slow log and the traces of requests on real nodes.</summary>
-public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
+public sealed class RequestMonitoringTests
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
-
-    private readonly ConcurrentQueue<string> _log = [];
 
     [Fact]
     [Trait("Tier", "Full")]
@@ -54,7 +52,10 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
     [Trait("Tier", "Full")]
     public async Task Slow_log_names_the_wait_for_a_lock_and_logs_no_key()
     {
-        var options = new TikvTestClusterOptions { LoggerFactory = this };
+        using var application = new TestApplication();
+        using var loggers = LoggerFactory.Create(logging => logging.AddProvider(application));
+        var log = application.Log.Select(entry => entry.Text);
+        var options = new TikvTestClusterOptions { LoggerFactory = loggers };
         await using var cluster = await TikvTestCluster.StartAsync(options).WaitAsync(_timeout);
         var monitor = Tikv.Get(cluster.Nodes[0].Node.System).RequestMonitor;
         var pessimistic = new TransactionOptions { Pessimistic = true };
@@ -66,11 +67,11 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
         // The waiter asks again after each wait.
         await Eventually.TrueAsync(
             () =>
-                _log.Any(line =>
+                log.Any(line =>
                     line.Contains("TKA503 Slow kv_pessimistic_lock", StringComparison.Ordinal)
                     && line.Contains("mostly in lock_wait", StringComparison.Ordinal)
                 ),
-            () => string.Join('\n', _log)
+            () => string.Join('\n', log)
         );
         await holder.CommitAsync();
         await locking;
@@ -79,7 +80,7 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
         Assert.Equal("lock_wait", slow.Stages.MaxBy(stage => stage.Micros)!.Stage);
         Assert.InRange(slow.Stages.Sum(stage => (long)stage.Micros) - (long)slow.Micros, -10, 10);
         Assert.EndsWith("secret", slow.Key.ToStringUtf8(), StringComparison.Ordinal);
-        Assert.DoesNotContain(_log, line => line.Contains("secret", StringComparison.Ordinal));
+        Assert.DoesNotContain(log, line => line.Contains("secret", StringComparison.Ordinal));
     }
 
     [Theory]
@@ -144,24 +145,6 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
         var refusal = Assert.Throws<CommandException>(() => TraceExport.Start(settings));
         Assert.Contains("tikv.monitoring.otlp-endpoint", refusal.Message, StringComparison.Ordinal);
     }
-
-    ILogger ILoggerFactory.CreateLogger(string categoryName) => this;
-
-    void ILoggerFactory.AddProvider(ILoggerProvider provider) => throw new NotSupportedException();
-
-    void IDisposable.Dispose() { }
-
-    IDisposable? ILogger.BeginScope<TState>(TState state) => null;
-
-    bool ILogger.IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Information;
-
-    void ILogger.Log<TState>(
-        LogLevel logLevel,
-        EventId eventId,
-        TState state,
-        Exception? exception,
-        Func<TState, Exception?, string> formatter
-    ) => _log.Enqueue(formatter(state, exception));
 
     private static RawPutRequest Put() =>
         new()

@@ -67,7 +67,7 @@ public class ExactBytesTests(SharedPlayground cluster)
     [InlineData("tkv txn get locale")]
     public async Task Output_is_utf8_in_every_locale(string command)
     {
-        await ShellAsync("tkv raw put locale 'ü € 日本'; tkv txn put locale 'ü € 日本'");
+        await cluster.RunAsync(0, command.Split(' ')[1], "put", "locale", "ü € 日本");
         var (exitCode, output, _) = await ShellAsync($"{Latin1} {command}");
         Assert.Equal(0, exitCode);
         Assert.Contains("ü € 日本", output, StringComparison.Ordinal);
@@ -99,10 +99,8 @@ public class ExactBytesTests(SharedPlayground cluster)
         Assert.Contains("\\x", error, StringComparison.Ordinal);
         if (command[..3] == "raw")
             Assert.Contains("line 2", error, StringComparison.Ordinal);
-        Assert.Equal(
-            (0, command[..3] == "raw" ? "refused:a\t1\n" : "", ""),
-            await ShellAsync($"tkv {command[..3]} scan --prefix refused: 2>/dev/null")
-        );
+        var (stored, _) = await cluster.RunAsync(0, command[..3], "scan", "--prefix", "refused:");
+        Assert.Equal(command[..3] == "raw" ? "refused:a\t1\n" : "", stored);
     }
 
     [Fact]
