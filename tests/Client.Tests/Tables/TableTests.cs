@@ -202,6 +202,30 @@ public sealed class TableTests : TableTestBase
         });
 
     [Fact]
+    public void Duplicate_that_is_deleted_during_a_build_leaves_the_entry_of_the_other_record() =>
+        Time.Run(async () =>
+        {
+            await PutAsync(_old, [.. Enumerable.Range(0, 2_000).Select(id => new Post(id, $"s{id % 1_999}"))]);
+            var entries = KeyRange.Prefix(new TupleKey("table:post", "by:slug"));
+            Cluster.OnKv = async (_, request, _, _) =>
+            {
+                if (request is not ScanRequest)
+                    return null;
+                var intercept = Cluster.OnKv;
+                Cluster.OnKv = null;
+                if (await Client.CountAsync(entries) == 0)
+                    Cluster.OnKv = intercept;
+                else
+                    await Client.RunAsync(t => _blog.Posts.DeleteAsync(t, (0, 1_999)));
+                return null;
+            };
+
+            await _blog.BySlug.BuildAsync(Client);
+
+            Assert.Equal(1_999, await _blog.BySlug.CountAsync(Client));
+        });
+
+    [Fact]
     public void Long_transaction_commits_unless_the_definition_has_changed() =>
         Time.Run(async () =>
         {
