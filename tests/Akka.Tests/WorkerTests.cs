@@ -286,7 +286,8 @@ public sealed class WorkerTests(SharedCluster shared) : IDisposable
         listener.Start();
         var host = await StartAsync(_ => { });
         var transactions = host.Services.GetRequiredService<ITikvClient>().Transactions;
-        // With a sequence, the queue is created in the format that a pause needs. A later change would wait for leases.
+        // The first job has a sequence, so the queue starts in format 2, which the pause below needs. Raising the
+        // format later would make the test wait until the leases of the queue's definition have expired.
         using (var aborted = await transactions.BeginAsync())
             await _queue.EnqueueAsync(aborted, new("never"), new() { Sequence = "a" });
         await transactions.RunAsync(async transaction =>

@@ -6,7 +6,7 @@ namespace TiKvActors.ClusterSupport;
 
 /// <summary>
 /// Writes and requests timestamps. Acknowledged writes must not be lost, and timestamps must be in order.
-/// It pauses between calls, so that a test that waits for a timeout leaves the CPU to the others.
+/// The load pauses between its calls. At full speed, it would take a core from the tests that run beside it.
 /// </summary>
 internal sealed class ClusterLoad : IAsyncDisposable
 {

@@ -134,7 +134,7 @@ public sealed class MemoryTests(ITestOutputHelper print)
     /// <summary>The call of such a response has ended, but its bytes are still in the web server's buffers.</summary>
     private static async Task LeaveUnaryResponsesUnreadAsync(ServerCluster server, RawScanRequest scan)
     {
-        // As a stream, the method's response is read only on demand.
+        // The client calls the unary RawScan as a stream, so that gRPC doesn't read the response on its own.
         var method = new Method<RawScanRequest, byte[]>(
             MethodType.ServerStreaming,
             "tikvpb.Tikv",
