@@ -134,14 +134,10 @@ public sealed class RegionSplitTests
         await using var tikv = await ActorClient.ConnectAsync($"127.0.0.1:{cluster.Node(1).Port}");
         var keys = Enumerable.Range(0, 1000).Select(i => Encoding.ASCII.GetBytes($"{i:000}")).ToList();
         await tikv.Raw.BatchPutAsync([.. keys.Select(key => new Client.RawKeyValue(key, key))]);
-        await Eventually.TrueAsync(
-            async () =>
-            {
-                await tikv.Raw.ScanAsync(keys[Random.Shared.Next(keys.Count)], default).ToListAsync();
-                return Sizes(cluster.Node(1)).Count > 1;
-            },
-            "the region is split"
-        );
+        var isSplit = Eventually.TrueAsync(() => Sizes(cluster.Node(1)).Count > 1, "the region is split");
+        while (!isSplit.IsCompleted)
+            await tikv.Raw.ScanAsync(keys[Random.Shared.Next(keys.Count)], default).ToListAsync();
+        await isSplit;
     }
 
     [Fact]
