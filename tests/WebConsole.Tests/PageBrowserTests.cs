@@ -102,7 +102,9 @@ public sealed class PageBrowserTests(PageBrowserTests.SingleNode node) : IClassF
         var logins = new TikvTable<Login, int>("login", login => login.Id);
         logins.Expiry(login => login.Expires);
         Login[] records = [new(1, DateTime.UtcNow.AddDays(-1)), new(2, DateTime.UtcNow.AddDays(1)), new(3, null)];
-        await node.Client.Transactions.RunAsync(transaction => logins.BatchPutAsync(transaction, records));
+        // While its writer is open, an expired record is swept.
+        await using (var writer = new TikvClient(node.Endpoint))
+            await writer.Transactions.RunAsync(transaction => logins.BatchPutAsync(transaction, records));
         await using var browser = await Browser.OpenAsync($"{node.Management}/table?name=login");
         await Expect(browser.Rows("Records").Locator(".note")).ToHaveTextAsync(["expired", "", ""]);
 
