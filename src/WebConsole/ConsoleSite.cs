@@ -57,6 +57,8 @@ public sealed class ConsoleSite(ConsoleOptions options)
         headers.ContentSecurityPolicy = ContentPolicy;
         headers.XContentTypeOptions = "nosniff";
         headers.CacheControl = "no-store";
+        // The navigation needs the options even on an error page.
+        http.Features.Set(options);
         try
         {
             await RouteAsync(http);
@@ -137,7 +139,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
     }
 
     /// <summary>
-    /// A console request uses the node's certificate, so its options must not allow more than its user may do.
+    /// A console request uses the certificate of its process, so its options must not allow more than its user may do.
     /// </summary>
     private ConsoleRequest NewVisit(HttpContext http, TimeSpan timeout) =>
         new(
@@ -162,6 +164,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
         {
             HttpErrorException refusal => refusal.Status,
             InvalidRequestException => StatusCodes.Status400BadRequest,
+            PermissionDeniedException => StatusCodes.Status403Forbidden,
             ServerErrorException or TxnRetryableException => StatusCodes.Status409Conflict,
             TikvException => StatusCodes.Status503ServiceUnavailable,
             _ => StatusCodes.Status500InternalServerError,
@@ -170,7 +173,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
         if (failure is not (HttpErrorException or TikvException))
         {
             options.ReportBug(failure);
-            reason = "The console has failed. This is a bug, and the node's log has the details.";
+            reason = "The console has failed. This is a bug, and the log has the details.";
         }
 
         if (http.Request.GetTypedHeaders().Accept.Any(type => type.MediaType == "text/html"))

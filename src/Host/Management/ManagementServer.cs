@@ -34,7 +34,7 @@ internal sealed class ManagementServer : IAsyncDisposable
             ChangesOption = "tikv.management.allow-changes = on",
             DataOption = "tikv.management.data",
         };
-        web.Run(new ManagementHandler(host, rights, MetricsEndpoint.Create(web.Services)).HandleAsync);
+        web.Run(new ManagementHandler(new ManagedNode(host), rights, MetricsEndpoint.Create(web.Services)).HandleAsync);
         await web.StartAsync(settings.Host, settings.Port, "tikv.management.port");
         return new ManagementServer(web);
     }

@@ -2,6 +2,8 @@ using Akka.Actor;
 using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+using TiKvActors.Client;
 using TiKvActors.Cluster.Access;
 using TiKvActors.Node.Management;
 using TiKvActors.Node.Web;
@@ -10,7 +12,7 @@ namespace TiKvActors.Hosting.Applications;
 
 /// <summary>
 /// Serves the <see cref="ManagementHandler"/> below a path of an application, whose authorization takes the place of
-/// certificates and grants. Thread-safe.
+/// users' certificates and grants. The application has a node, or else reaches the database by its client. Thread-safe.
 /// </summary>
 internal sealed class ManagementMount
 {
@@ -21,7 +23,8 @@ internal sealed class ManagementMount
         "these endpoints are closed: call RequireAuthorization or AllowAnonymous on the result of MapTikvManagement";
 
     private const string NoMetrics =
-        "an embedded node has no metrics endpoint: export the meter TiKvActors (docs/coding/applications.md)";
+        "an application has no metrics endpoint here: export the meter TiKvActors, or TiKvActors.Client without a node "
+        + "(docs/coding/applications.md)";
 
     private static readonly object _adminKey = new();
 
@@ -37,13 +40,21 @@ internal sealed class ManagementMount
         _services = services;
         _options = options;
         _site = new Lazy<ManagementHandler>(CreateSite);
-        Probes = new StatusProbes(() => Service.IsReadyAsync());
+        Probes = new StatusProbes(IsReadyAsync);
     }
 
     public StatusProbes Probes { get; }
 
-    private TikvService Service =>
-        _services.GetService<TikvService>() ?? _services.GetRequiredService<ActorSystem>().GetTikv();
+    private ActorSystem? Application => _services.GetService<ActorSystem>();
+
+    /// <summary>The application's node; null if it has none.</summary>
+    private TikvService? Service =>
+        _services.GetService<TikvService>()
+        ?? (
+            Application is { } system && system.Settings.Setup.Get<AkkaHostingSetup>().HasValue
+                ? system.GetTikv()
+                : null
+        );
 
     public async Task HandleAsync(HttpContext http)
     {
@@ -56,7 +67,7 @@ internal sealed class ManagementMount
             return;
         }
 
-        if (!Service.HasStarted)
+        if (Service is { HasStarted: false })
         {
             await ManagementHandler
                 .Text("the node has not started yet", StatusCodes.Status503ServiceUnavailable)
@@ -98,9 +109,27 @@ internal sealed class ManagementMount
         return (await authorization.AuthorizeAsync(http.User, http, policy).ConfigureAwait(false)).Succeeded;
     }
 
+    private async Task<bool> IsReadyAsync() =>
+        Service is { } node
+            ? await node.IsReadyAsync().ConfigureAwait(false)
+            : (await ManageClient().CheckReadinessAsync().ConfigureAwait(false)).IsReady;
+
+    /// <summary>Takes the client among the application's services, or else that of its actor system.</summary>
+    private ManagedClient ManageClient()
+    {
+        var client = _services.GetService<TikvClient>();
+        if (client is null && Application?.Settings.Setup.Get<TikvClientSetup>() is { HasValue: true } setup)
+            client = setup.Value.ClientOf(Application) as TikvClient;
+        return new ManagedClient(
+            client,
+            _services.GetService<TestSandbox>()?.Node.Node,
+            _services.GetRequiredService<ILoggerFactory>().CreateLogger(ManagedClient.LogCategory)
+        );
+    }
+
     private ManagementHandler CreateSite() =>
         new(
-            Service.Node,
+            Service is { } service ? new ManagedNode(service.Node) : ManageClient(),
             new ManagementRights(
                 _options.AllowChanges,
                 ReadsData: _options.Data != TikvDataAccess.Off,
@@ -113,6 +142,6 @@ internal sealed class ManagementMount
                 DataOption = $"{nameof(TikvManagementOptions)}.{nameof(_options.Data)}",
             },
             ManagementHandler.Text(NoMetrics, StatusCodes.Status404NotFound).ExecuteAsync,
-            _services.GetService<ActorSystem>()
+            Application
         );
 }

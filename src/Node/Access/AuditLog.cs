@@ -43,6 +43,10 @@ internal sealed partial class AuditLog(
     private readonly Dictionary<string, (TokenBucket Bucket, int LeftOut)> _refused = [];
     private readonly long _origin = time.GetTimestamp();
 
+    /// <summary>Returns the JSON line for a change, without recording it.</summary>
+    public static string LineOf(Caller caller, string action, string outcome, TimeProvider time) =>
+        JsonSerializer.Serialize(NewEntry(caller, action, outcome, time), _json);
+
     /// <summary>Returns the body of a request without the white space and the escapes that JSON doesn't need.</summary>
     public static string Compact(byte[] body)
     {
@@ -69,7 +73,7 @@ internal sealed partial class AuditLog(
         Record(
             Kind.Action,
             "changes",
-            NewEntry(caller, action, outcome) with
+            NewEntry(caller, action, outcome, time) with
             {
                 Request = request,
             },
@@ -94,11 +98,11 @@ internal sealed partial class AuditLog(
                 return;
         }
 
-        var entry = NewEntry(caller, action, denial) with { LeftOut = leftOut };
+        var entry = NewEntry(caller, action, denial, time) with { LeftOut = leftOut };
         Record(Kind.Refusal, "refusals", entry, $"{action} from {caller.Address}: {denial}");
     }
 
-    private Entry NewEntry(Caller caller, string action, string outcome) =>
+    private static Entry NewEntry(Caller caller, string action, string outcome, TimeProvider time) =>
         new(
             time.GetUtcNow().UtcDateTime,
             caller.Kind.ToString().ToLowerInvariant(),

@@ -1,11 +1,19 @@
 using Akka.Event;
+using Microsoft.Extensions.Logging;
+using LogLevel = Microsoft.Extensions.Logging.LogLevel;
 
 namespace TiKvActors.Node.Access;
 
 /// <summary>The log events of access control, with stable ids: TKA91x.</summary>
-internal static class LogMessages
+internal static partial class LogMessages
 {
-    public static void Audited(this ILoggingAdapter log, string entry) => log.Info("TKA910 Audit: {Entry}", entry);
+    private const string AuditedText = "TKA910 Audit: {Entry}";
+
+    public static void Audited(this ILoggingAdapter log, string entry) => log.Info(AuditedText, entry);
+
+    /// <summary>Logs to the logger of an application that has no node.</summary>
+    [LoggerMessage(910, LogLevel.Information, AuditedText)]
+    public static partial void Audited(this ILogger log, string entry);
 
     /// <remarks>The file has the audit log or the grants. Check the disk.</remarks>
     public static void FileNotWritten(this ILoggingAdapter log, string file, Exception cause) =>

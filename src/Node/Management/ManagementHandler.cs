@@ -1,41 +1,53 @@
-using System.Text.Json;
 using Akka.Actor;
 using Microsoft.AspNetCore.Http;
-using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Nodes;
+using TiKvActors.Client;
 using TiKvActors.Node.Http;
-using TiKvActors.Node.Lifecycle;
 using TiKvActors.Protocol;
-using AkkaCluster = Akka.Cluster.Cluster;
 using Change = TiKvActors.Protocol.ClusterChangeRequest.Types.Change;
 
 namespace TiKvActors.Node.Management;
 
 /// <summary>
-/// Answers a node's management requests: those of the console, and of supervisors, load balancers and Prometheus. The
-/// caller has checked who sends them. Thread-safe.
+/// Answers management requests: those of the console, and of supervisors, load balancers and Prometheus. The caller
+/// has checked who sends them. Thread-safe.
 /// </summary>
-/// <param name="application">The actor system of the application that the node runs in; null if none.</param>
+/// <param name="application">The actor system of the application that serves the requests; null if none.</param>
 internal sealed class ManagementHandler(
-    TikvNode node,
+    IManagedDatabase database,
     ManagementRights rights,
     RequestDelegate metrics,
     ActorSystem? application = null
 )
 {
     private const string MemberPrefix = "/cluster/members/";
+    private const string NoConfig = "the application has no node: the console's page Settings shows the database's";
 
     private static readonly string[] _get = [HttpMethods.Get];
     private static readonly string[] _getOrHead = [HttpMethods.Get, HttpMethods.Head];
     private static readonly string[] _deleteOrPut = [HttpMethods.Delete, HttpMethods.Put];
 
-    private readonly Lazy<RequestDelegate> _console = new(() => NodeConsole.Create(node, rights, application));
+    private readonly Lazy<RequestDelegate> _console = new(() => ConsoleFactory.Create(database, rights, application));
 
     public static IResult Text(string line, int status) => Results.Text(line + "\n", statusCode: status);
 
     public async Task HandleAsync(HttpContext http)
     {
-        if (await AnswerAsync(http).ConfigureAwait(false) is { } result)
+        IResult? result;
+        try
+        {
+            result = await AnswerAsync(http).ConfigureAwait(false);
+        }
+        catch (TikvException e)
+        {
+            var isDenied = e is PermissionDeniedException;
+            result = Text(
+                e.Message,
+                isDenied ? StatusCodes.Status403Forbidden : StatusCodes.Status503ServiceUnavailable
+            );
+        }
+
+        if (result is not null)
             await result.ExecuteAsync(http).ConfigureAwait(false);
         else
             await (PathOf(http) == "/metrics" ? metrics : _console.Value)(http).ConfigureAwait(false);
@@ -52,13 +64,14 @@ internal sealed class ManagementHandler(
             "/ready" => CheckMethod(http, _getOrHead) ?? await ReadyAsync().ConfigureAwait(false),
             "/metrics" => CheckMethod(http, _get),
             "/safe-to-stop" => Check(http, _getOrHead) ?? await SafeToStopAsync().ConfigureAwait(false),
-            "/config" => Check(http, _get) ?? Json(ConfigJson.Text(node.System)),
+            "/config" => Check(http, _get) ?? Config(),
             "/cluster/members" => Check(http, _get)
-                ?? Json(ClusterJson.Text(ClusterAdministration.State(AkkaCluster.Get(node.System)))),
-            var path when path.StartsWith(MemberPrefix, StringComparison.Ordinal) => ChangeMember(
-                http,
-                path[MemberPrefix.Length..]
-            ),
+                ?? Json(ClusterJson.Text(await database.ListMembersAsync(http.RequestAborted).ConfigureAwait(false))),
+            var path when path.StartsWith(MemberPrefix, StringComparison.Ordinal) => await ChangeMemberAsync(
+                    http,
+                    path[MemberPrefix.Length..]
+                )
+                .ConfigureAwait(false),
             _ => null,
         };
 
@@ -98,29 +111,22 @@ internal sealed class ManagementHandler(
 
     private async Task<IResult> ReadyAsync()
     {
-        var now = await node.CheckReadinessAsync().ConfigureAwait(false);
-        var text = JsonSerializer.Serialize(
-            new
-            {
-                ready = now.IsReady,
-                storageOpen = now.StorageOpen,
-                memberUp = now.MemberUp,
-                pdKnown = now.PdKnown,
-                accepted = now.Accepted,
-                missing = now.Missing,
-                warnings = now.Warnings,
-            }
-        );
-        return Json(text, now.IsReady);
+        var (isReady, details) = await database.CheckReadinessAsync().ConfigureAwait(false);
+        return Json(details, isReady);
     }
+
+    private IResult Config() =>
+        database.Node is { } node ? Json(ConfigJson.Text(node.System)) : Text(NoConfig, StatusCodes.Status404NotFound);
 
     private async Task<IResult> SafeToStopAsync()
     {
-        var reasons = await Tikv.Get(node.System).CheckSafeToStopAsync().ConfigureAwait(false);
+        var reasons = database.Node is { } node
+            ? await Tikv.Get(node.System).CheckSafeToStopAsync().ConfigureAwait(false)
+            : [];
         return Json(ClusterJson.Text(json => ClusterJson.WriteSafeToStop(json, reasons)), reasons.Count == 0);
     }
 
-    private IResult ChangeMember(HttpContext http, string address)
+    private async Task<IResult> ChangeMemberAsync(HttpContext http, string address)
     {
         var isPut = HttpMethods.IsPut(http.Request.Method);
         if (Check(http, _deleteOrPut, isPut ? ["operation"] : []) is { } refusal)
@@ -141,14 +147,21 @@ internal sealed class ManagementHandler(
         };
         if (change == Change.None)
             return Text("operation must be leave or down", StatusCodes.Status400BadRequest);
-        var reason = ClusterAdministration.Change(
-            AkkaCluster.Get(node.System),
-            new ClusterChangeRequest { Change = change, Address = address }
-        );
-        if (reason.Length > 0)
-            return Text(reason, StatusCodes.Status404NotFound);
         var action = change == Change.Leave ? $"Make {address} leave" : $"Mark {address} as down";
-        node.Access.RecordChange(http, action, "begun over HTTP");
+        try
+        {
+            var request = new ClusterChangeRequest { Change = change, Address = address };
+            var reason = await database.ChangeMemberAsync(request).ConfigureAwait(false);
+            if (reason.Length > 0)
+                return Text(reason, StatusCodes.Status404NotFound);
+        }
+        catch (UndeterminedException)
+        {
+            database.RecordChange(http, action, "its outcome is unknown");
+            throw;
+        }
+
+        database.RecordChange(http, action, "begun over HTTP");
         return Text($"{address}: {operation} has begun", StatusCodes.Status202Accepted);
     }
 }

@@ -63,7 +63,7 @@ internal static class MemberActions
 
     /// <summary>Returns a warning if the user would lose the console with a node.</summary>
     public static IReadOnlyList<string> CheckConsole(ConsoleRequest consoleRequest, string node) =>
-        node == consoleRequest.Report.Cluster.Self.Address
+        consoleRequest.Options.HasNode && node == consoleRequest.Report.Cluster.Self.Address
             ? ["This node serves the console that you are using. Once it has left, open the console of another node."]
             : [];
 

@@ -103,7 +103,7 @@ function reasonToHold(page) {
 
 // A page that is held is still read, which keeps its watch running.
 async function refresh({ mayHold }) {
-  const silent = 'This node does not respond. Every other node serves the console, too.';
+  const silent = 'The console does not respond. Every other node or instance serves it, too.';
   // A frozen node neither answers nor refuses.
   const timeout = setTimeout(() => setStale(silent), STALE_AFTER_MS);
   try {
@@ -144,7 +144,7 @@ async function showInDialog(url, method) {
   } catch (error) {
     const message = Object.assign(document.createElement('p'), { id: 'dialog-title', className: 'card confirmation' });
     const doubt = method === 'POST' ? ' The action may or may not have happened: look at the events.' : '';
-    message.textContent = `${error.name === 'Error' ? error.message : 'This node does not respond.'}${doubt} Press Escape to close.`;
+    message.textContent = `${error.name === 'Error' ? error.message : 'The console does not respond.'}${doubt} Press Escape to close.`;
     dialog.replaceChildren(message);
   }
   if (!dialog.open)
@@ -179,7 +179,7 @@ async function search(form) {
       return location.assign(urlOf(form));
     reason = page.querySelector('#page [role=alert]').textContent;
   } catch (error) {
-    reason = error.name === 'Error' ? error.message : 'This node does not respond.';
+    reason = error.name === 'Error' ? error.message : 'The console does not respond.';
   }
   form.append(Object.assign(document.createElement('p'), { className: 'refusal alert alert-warning', role: 'alert', textContent: reason }));
 }

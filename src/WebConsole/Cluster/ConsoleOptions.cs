@@ -3,11 +3,14 @@ using TiKvActors.Client;
 
 namespace TiKvActors.WebConsole.Cluster;
 
-/// <summary>What the console needs from the node that serves it. The delegates may be called on any thread.</summary>
+/// <summary>What the console needs from its process. The delegates may be called on any thread.</summary>
 public sealed record ConsoleOptions
 {
-    /// <summary>Returns the options of a client that reaches this node; null if the node has no client ports.</summary>
+    /// <summary>Returns the options of the console's clients; null if its node has no client ports.</summary>
     public required Func<TikvClientOptions?> Client { get; init; }
+
+    /// <summary>Whether this process has a node, which the clients then ask. Otherwise they ask any node.</summary>
+    public required bool HasNode { get; init; }
 
     /// <summary>Adds an action to the audit log. Gets the request, the action's title, and its outcome.</summary>
     public required Action<HttpContext, string, string> RecordAction { get; init; }
@@ -38,7 +41,7 @@ public sealed record ConsoleOptions
     /// <summary>The option that allows reading and writing values, for error messages.</summary>
     public required string DataOption { get; init; }
 
-    /// <summary>Reads the actor system of the node's application; null if none.</summary>
+    /// <summary>Reads the actor system of the application that serves the console; null if none.</summary>
     public Func<Task<ApplicationState>>? Application { get; init; }
 
     /// <summary>Whether these are the options of a user who is not an administrator.</summary>

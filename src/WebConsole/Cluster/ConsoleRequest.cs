@@ -8,7 +8,7 @@ namespace TiKvActors.WebConsole.Cluster;
 
 /// <summary>
 /// The context of one HTTP request. It has clients of its own, so an idle console holds no connection, and always uses
-/// the node's current certificate. Not thread-safe.
+/// the current certificate. Not thread-safe.
 /// </summary>
 public sealed class ConsoleRequest : IAsyncDisposable
 {
@@ -89,7 +89,7 @@ public sealed class ConsoleRequest : IAsyncDisposable
     internal ConsoleWatchState Watch(UserKey prefix) => _cache.Views.Read(prefix, ClientOptions, IsRefresh);
 
     /// <summary>Reads <see cref="Report"/>, and brings <see cref="Keys"/> up to date if PD responds.</summary>
-    /// <exception cref="TikvException">This node does not respond.</exception>
+    /// <exception cref="TikvException">No node responds.</exception>
     internal async Task ReadReportAsync(NodeReportRequest? parts = null)
     {
         _cache.Report = Report = await Admin.Monitoring.GetReportAsync(parts, Cancellation);
@@ -103,7 +103,7 @@ public sealed class ConsoleRequest : IAsyncDisposable
                 ? (await AskPdAsync(admin => admin.Keyspaces.ListAsync(Cancellation))).Value
                 : [];
         if (keyspaces is not null)
-            _cache.Keys = new UserKeyConverter(identity.ApiVersion, identity.KeyKind, keyspaces);
+            _cache.Keys = new UserKeyConverter(identity.ApiVersion, identity.KeyKind, keyspaces, options.Keyspace);
     }
 
     /// <summary>Makes a call that needs PD, unless the report has already found PD unavailable.</summary>
@@ -139,7 +139,7 @@ public sealed class ConsoleRequest : IAsyncDisposable
     {
         if (!Options.ReadsData)
             throw new HttpErrorException(
-                Options.DeniedMessage($"This node shows no data ({Options.DataOption} = off)."),
+                Options.DeniedMessage($"This console shows no data ({Options.DataOption} = off)."),
                 StatusCodes.Status403Forbidden
             );
         await ReadReportAsync();

@@ -70,7 +70,7 @@ internal sealed class ConsoleWatches
             return;
         var ended = _views.FirstOrDefault(view => view.Value.HasEnded).Key
             ?? throw new HttpErrorException(
-                $"This node's console already runs {MaxViews} watches.",
+                $"This console already runs {MaxViews} watches.",
                 StatusCodes.Status429TooManyRequests
             );
         _views.Remove(ended);

@@ -27,7 +27,13 @@ internal sealed record UserKey(string? Keyspace, KeyKind Kind, byte[] Key)
 /// Converts between the keys of applications and those of requests and regions (see <see cref="KeySpace"/>). Immutable.
 /// </summary>
 /// <param name="kind">The only kind of keys in a cluster without keyspaces.</param>
-internal sealed class UserKeyConverter(APIVersion mode, KeyKind kind, IReadOnlyList<KeyspaceInfo> keyspaces)
+/// <param name="usualKeyspace">The keyspace of the application's client; null for DEFAULT.</param>
+internal sealed class UserKeyConverter(
+    APIVersion mode,
+    KeyKind kind,
+    IReadOnlyList<KeyspaceInfo> keyspaces,
+    string? usualKeyspace = null
+)
 {
     /// <summary>Shows keys as they are stored, as long as PD has not said what the cluster is like.</summary>
     public static UserKeyConverter Unknown { get; } = new(APIVersion.V1, KeyKind.Unknown, []);
@@ -52,7 +58,7 @@ internal sealed class UserKeyConverter(APIVersion mode, KeyKind kind, IReadOnlyL
     {
         if (chosen is { } given && !Kinds.Contains(given))
             throw new HttpErrorException($"This cluster has no {Format.Words(given)} keys.");
-        if ((keyspace ?? (HasKeyspaces ? "DEFAULT" : null)) is not { } name)
+        if ((keyspace ?? (HasKeyspaces ? usualKeyspace ?? "DEFAULT" : null)) is not { } name)
             return new UserKey(null, chosen ?? Kinds[0], key);
         if (HasKeyspaces && name == KeyspaceKeys.NoKeyspace)
             return new UserKey(name, KeyKind.Transactional, key);

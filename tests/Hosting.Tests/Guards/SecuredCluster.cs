@@ -83,6 +83,19 @@ public sealed class SecuredCluster : IAsyncLifetime
         return _clients[^1];
     }
 
+    public TikvTlsOptions TlsOf(string user)
+    {
+        var folder = new CertificateDirectory(FileOf("certs"));
+        if (!folder.Has(user))
+            folder.Issue(user, [], TimeSpan.FromDays(365));
+        return new TikvTlsOptions
+        {
+            CaFile = folder.CertificateFile(CertificateDirectory.Ca),
+            CertificateFile = folder.CertificateFile(user),
+            KeyFile = folder.KeyFile(user),
+        };
+    }
+
     public GrpcChannel Channel(string user, int port) =>
         Keep(
             GrpcChannel.ForAddress(
@@ -157,19 +170,6 @@ public sealed class SecuredCluster : IAsyncLifetime
     {
         _connections.Add(connection);
         return connection;
-    }
-
-    private TikvTlsOptions TlsOf(string user)
-    {
-        var folder = new CertificateDirectory(FileOf("certs"));
-        if (!folder.Has(user))
-            folder.Issue(user, [], TimeSpan.FromDays(365));
-        return new TikvTlsOptions
-        {
-            CaFile = folder.CertificateFile(CertificateDirectory.Ca),
-            CertificateFile = folder.CertificateFile(user),
-            KeyFile = folder.KeyFile(user),
-        };
     }
 }
 
