@@ -23,4 +23,4 @@ jobs:
         with:
           dotnet-version: 11.0.x
       - run: dotnet list src/Actors package
-      - run: sudo --preserve-env env "PATH=$PATH" ./tkv test --full actors akka faults host hosting
+      - run: sudo --preserve-env env "PATH=$PATH" ./tkv test --full actors akka faults host hosting webconsole

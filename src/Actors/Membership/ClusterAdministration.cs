@@ -3,6 +3,7 @@ using Akka.Cluster;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Network;
+using TiKvActors.Actors.Workarounds;
 using TiKvActors.Protocol;
 using AkkaCluster = Akka.Cluster.Cluster;
 
@@ -58,16 +59,45 @@ internal sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> ch
     public static ClusterStateResponse State(AkkaCluster cluster)
     {
         var state = cluster.State;
-        var pd = PdSingleton.NodeOf(PdSite.Get(cluster.System).Current, state);
+        var response = Members(cluster, state);
+        response.Pd = PdSingleton.NodeOf(PdSite.Get(cluster.System).Current, state)?.Address.HostAndPort() ?? "";
+        response.Versions = ClusterVersionGate.Get(cluster.System).Status;
+        return response;
+    }
+
+    /// <summary>Returns the part of <see cref="State"/> that any Akka cluster has, also an application's.</summary>
+    public static ClusterStateResponse Members(AkkaCluster cluster, ClusterEvent.CurrentClusterState state)
+    {
+        var observers = ClusterReachability.ReadObservers(cluster);
         return new ClusterStateResponse
         {
-            Self = Describe(cluster.SelfMember, state),
-            Members = { state.Members.Select(m => Describe(m, state)).OrderBy(m => m.Address, StringComparer.Ordinal) },
-            Leader = state.Leader is { } leader ? leader.HostAndPort() : "",
-            Pd = pd is null ? "" : pd.Address.HostAndPort(),
-            Versions = ClusterVersionGate.Get(cluster.System).Status,
+            Self = Describe(cluster.SelfMember),
+            Members = { state.Members.Select(Describe).OrderBy(m => m.Address, StringComparer.Ordinal) },
+            Leader = state.Leader?.HostAndPort() ?? "",
+            Oldest = FindOldest(state)?.Address.HostAndPort() ?? "",
         };
+
+        ClusterMember Describe(Member member) =>
+            new()
+            {
+                Address = member.Address.HostAndPort(),
+                Uid = member.UniqueAddress.Uid,
+                Status = member.Status.ToString(),
+                Roles = { member.Roles.Order(StringComparer.Ordinal) },
+                Unreachable = state.Unreachable.Contains(member),
+                UnreachableFrom =
+                {
+                    observers[member.UniqueAddress].Select(o => o.Address.HostAndPort()).Order(StringComparer.Ordinal),
+                },
+            };
     }
+
+    /// <summary>Returns the oldest member that is up, on which a singleton runs; null if none.</summary>
+    /// <param name="role">The role that it must have; null or empty for any.</param>
+    public static Member? FindOldest(ClusterEvent.CurrentClusterState state, string? role = null) =>
+        state
+            .Members.Where(m => m.Status == MemberStatus.Up && (string.IsNullOrEmpty(role) || m.HasRole(role)))
+            .Min(Member.AgeOrdering);
 
     /// <returns>Why the change was refused; empty if it has started.</returns>
     public static string Change(AkkaCluster cluster, ClusterChangeRequest request)
@@ -92,14 +122,4 @@ internal sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> ch
                 return "this node does not support the change: it may run an older version than the sender";
         }
     }
-
-    private static ClusterMember Describe(Member member, ClusterEvent.CurrentClusterState state) =>
-        new()
-        {
-            Address = member.Address.HostAndPort(),
-            Uid = member.UniqueAddress.Uid,
-            Status = member.Status.ToString(),
-            Roles = { member.Roles.Order(StringComparer.Ordinal) },
-            Unreachable = state.Unreachable.Contains(member),
-        };
 }

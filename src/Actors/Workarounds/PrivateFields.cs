@@ -42,6 +42,10 @@ internal sealed class PrivateFields
     public FieldInfo AcceptOperation { get; } =
         InDotNetty<SocketAsyncEventArgs>(typeof(TcpServerSocketChannel), "acceptOperation");
 
+    /// <summary>Reads a field that only reports need, so a node starts without it. Null if it is missing.</summary>
+    public static object? ReadOptional(object? owner, string name) =>
+        owner?.GetType().GetField(name, BindingFlags.Instance | BindingFlags.NonPublic)?.GetValue(owner);
+
     internal static FieldInfo InAkka<T>(string type, string name) =>
         Find<T>(typeof(RemoteActorRefProvider).Assembly, type, name);
 

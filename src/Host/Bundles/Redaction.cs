@@ -20,9 +20,9 @@ internal static partial class Redaction
     {
         ["metapb.Store"] = ["address", "peer_address", "status_address", "version", "git_hash"],
         ["metapb.StoreLabel"] = ["key", "value"],
-        ["tikvactors.ClusterMember"] = ["address", "status", "roles"],
+        ["tikvactors.ClusterMember"] = ["address", "status", "roles", "unreachable_from"],
         ["tikvactors.ClusterReport"] = ["pd_error", "checks", "skipped_checks"],
-        ["tikvactors.ClusterStateResponse"] = ["leader", "pd"],
+        ["tikvactors.ClusterStateResponse"] = ["leader", "pd", "oldest"],
         ["tikvactors.EntityShards"] = ["type_name"],
         ["tikvactors.Finding"] = ["check", "related_checks"],
         ["tikvactors.GetClusterIdentityResponse"] = ["leader_url"],
