@@ -1,11 +1,14 @@
+using System.Globalization;
 using System.Text;
 using System.Text.Json;
+using TiKvActors.Actors.Membership;
 using TiKvActors.Protocol;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Node.Management;
 
 /// <summary>
-/// Writes the members of the Akka cluster, as one node sees them, and whether one of them is safe to stop, as JSON.
+/// Writes the members of an Akka cluster, as one of them sees them, and whether one of them is safe to stop, as JSON.
 /// </summary>
 internal static class ClusterJson
 {
@@ -17,6 +20,44 @@ internal static class ClusterJson
         using (var json = new Utf8JsonWriter(buffer))
             write(json);
         return Encoding.UTF8.GetString(buffer.ToArray());
+    }
+
+    /// <summary>Returns the members in the shape of <c>/cluster/members</c> of Akka Management on the JVM.</summary>
+    public static string TextOfAkkaManagement(AkkaCluster cluster)
+    {
+        var state = cluster.State;
+        var view = ClusterAdministration.Members(cluster, state);
+        return JsonSerializer.Serialize(
+            new
+            {
+                selfNode = UrlOf(view.Self.Address),
+                members = view.Members.Select(member => new
+                {
+                    node = UrlOf(member.Address),
+                    nodeUid = member.Uid.ToString(CultureInfo.InvariantCulture),
+                    status = member.Status,
+                    roles = member.Roles,
+                }),
+                unreachable = view
+                    .Members.Where(member => member.Unreachable || member.UnreachableFrom.Count > 0)
+                    .Select(member => new
+                    {
+                        node = UrlOf(member.Address),
+                        observedBy = member.UnreachableFrom.Select(UrlOf),
+                    }),
+                leader = UrlOf(view.Leader),
+                oldest = UrlOf(view.Oldest),
+                oldestPerRole = state
+                    .Members.SelectMany(member => member.Roles)
+                    .Distinct()
+                    .Select(role => (Role: role, Oldest: ClusterAdministration.FindOldest(state, role)))
+                    .Where(of => of.Oldest is not null)
+                    .ToDictionary(of => of.Role, of => of.Oldest!.Address.ToString()),
+            }
+        );
+
+        string? UrlOf(string address) =>
+            address.Length == 0 ? null : $"{cluster.SelfAddress.Protocol}://{cluster.SelfAddress.System}@{address}";
     }
 
     /// <param name="reasons">Why the node should not stop.</param>

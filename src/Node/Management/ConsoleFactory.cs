@@ -28,7 +28,9 @@ internal static class ConsoleFactory
                 WritesData = rights.WritesData,
                 ChangesOption = rights.ChangesOption,
                 DataOption = rights.DataOption,
-                Application = application is null ? null : () => ApplicationStateReader.ReadAsync(application),
+                Application = application is null
+                    ? null
+                    : new ApplicationSystem(application, isNode: application == database.Node?.System),
             }
         ).HandleAsync;
 }

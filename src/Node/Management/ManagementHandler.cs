@@ -4,6 +4,7 @@ using TiKvActors.Actors.Nodes;
 using TiKvActors.Client;
 using TiKvActors.Node.Http;
 using TiKvActors.Protocol;
+using AkkaCluster = Akka.Cluster.Cluster;
 using Change = TiKvActors.Protocol.ClusterChangeRequest.Types.Change;
 
 namespace TiKvActors.Node.Management;
@@ -67,6 +68,7 @@ internal sealed class ManagementHandler(
             "/config" => Check(http, _get) ?? Config(),
             "/cluster/members" => Check(http, _get)
                 ?? Json(ClusterJson.Text(await database.ListMembersAsync(http.RequestAborted).ConfigureAwait(false))),
+            "/application/cluster/members" => Check(http, _get) ?? ApplicationMembers(),
             var path when path.StartsWith(MemberPrefix, StringComparison.Ordinal) => await ChangeMemberAsync(
                     http,
                     path[MemberPrefix.Length..]
@@ -117,6 +119,11 @@ internal sealed class ManagementHandler(
 
     private IResult Config() =>
         database.Node is { } node ? Json(ConfigJson.Text(node.System)) : Text(NoConfig, StatusCodes.Status404NotFound);
+
+    private IResult ApplicationMembers() =>
+        application is { Settings.HasCluster: true }
+            ? Json(ClusterJson.TextOfAkkaManagement(AkkaCluster.Get(application)))
+            : Text("there is no application with an Akka cluster here", StatusCodes.Status404NotFound);
 
     private async Task<IResult> SafeToStopAsync()
     {

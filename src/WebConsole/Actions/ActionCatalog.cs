@@ -67,12 +67,14 @@ internal static class ActionCatalog
             );
         else
             throw HttpErrorException.NotFound($"There is no action {name}.");
-        await consoleRequest.ReadReportAsync();
+        // These two read the report only if the member is the database's.
+        if (name is not ("leave" or "down"))
+            await consoleRequest.ReadReportAsync();
         var change = await prepare(consoleRequest);
         consoleRequest.Query.Text(ShownWarnings.Parameter);
         consoleRequest.Query.RefuseUnknown();
         // An older PD would make the change instead of checking it.
-        var canCheck = consoleRequest.Report.Cluster.Versions?.Version >= ClusterVersions.Third;
+        var canCheck = consoleRequest.Report.Cluster?.Versions?.Version >= ClusterVersions.Third;
         if (change.CheckAsync is null || !canCheck)
             return change;
         return change with { Warnings = [.. await change.CheckAsync(), .. change.Warnings] };

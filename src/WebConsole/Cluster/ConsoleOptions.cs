@@ -41,8 +41,8 @@ public sealed record ConsoleOptions
     /// <summary>The option that allows reading and writing values, for error messages.</summary>
     public required string DataOption { get; init; }
 
-    /// <summary>Reads the actor system of the application that serves the console; null if none.</summary>
-    public Func<Task<ApplicationState>>? Application { get; init; }
+    /// <summary>The actor system of the application that serves the console; null if none.</summary>
+    internal IApplicationSystem? Application { get; init; }
 
     /// <summary>Whether these are the options of a user who is not an administrator.</summary>
     internal bool IsRestricted { get; init; }

@@ -41,6 +41,10 @@ public sealed class ConsoleRequest : IAsyncDisposable
 
     internal AdminApi Admin => Client().Admin;
 
+    /// <exception cref="HttpErrorException">There is none.</exception>
+    internal IApplicationSystem Application =>
+        Options.Application ?? throw HttpErrorException.NotFound("This console runs in no application with actors.");
+
     /// <summary>The report that <see cref="ReadReportAsync"/> has read; empty before that.</summary>
     internal ClusterReport Report { get; private set; } = new();
 

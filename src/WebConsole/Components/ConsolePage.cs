@@ -24,6 +24,6 @@ public abstract class ConsolePage : ComponentBase
     /// <summary>Reads all parameters that the page has. Others are refused.</summary>
     protected virtual void ReadQuery() { }
 
-    /// <summary>Reads what the page shows, beginning with the report.</summary>
+    /// <summary>Reads what the page shows. A page of the database begins with the report.</summary>
     protected abstract Task LoadAsync();
 }

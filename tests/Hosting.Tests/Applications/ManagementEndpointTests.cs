@@ -31,6 +31,17 @@ public sealed class ManagementEndpointTests(ManagementEndpointTests.Shop shop)
     [InlineData("/tikv/safe-to-stop", "operator", HttpStatusCode.ServiceUnavailable, "\"safe\":false")]
     [InlineData("/tikv/data", "operator", HttpStatusCode.Forbidden, "Only administrators")]
     [InlineData("/tikv/actions/split", "operator", HttpStatusCode.Forbidden, "Only administrators")]
+    [InlineData("/tikv/actions/down?cluster=application", "operator", HttpStatusCode.Forbidden, "Only administrators")]
+    [InlineData(
+        "/tikv/actions/down?cluster=other&node=a:1",
+        "admin",
+        HttpStatusCode.BadRequest,
+        "database, application"
+    )]
+    [InlineData("/tikv/cluster/members", "operator", HttpStatusCode.OK, "\"asked\":")]
+    [InlineData("/tikv/application/cluster/members", "operator", HttpStatusCode.OK, "\"selfNode\":\"akka.tcp://shop@")]
+    [InlineData("/tikv/application?entity=ada", "operator", HttpStatusCode.BadRequest, "type is missing")]
+    [InlineData("/tikv/application?type=orders&entity=ada", "operator", HttpStatusCode.NotFound, "entity type orders")]
     [InlineData("/tikv/data", "admin", HttpStatusCode.OK, "pears")]
     [InlineData("/tikv/actions/put-key", "admin", HttpStatusCode.Forbidden, "TikvManagementOptions.Data")]
     public async Task Request_gets_what_the_policies_allow(
@@ -71,11 +82,49 @@ public sealed class ManagementEndpointTests(ManagementEndpointTests.Shop shop)
             {
                 using var response = await shop.SendAsync(new(HttpMethod.Get, "/tikv/application"), "operator");
                 page = await response.Content.ReadAsStringAsync();
-                return page.Split(member).Length == 4;
+                return page.Split(member).Length == 5;
             },
-            () => $"the member as such, with its singleton, and with its shard:\n{page}"
+            () => $"the member as the observer, as such, with its singleton, and with its shard:\n{page}"
         );
-        Assert.All(["/user/billing", "carts", "Cluster leader"], text => Assert.Contains(text, page));
+        Assert.All(["/user/billing", "carts", "Cluster leader", "Oldest"], text => Assert.Contains(text, page));
+    }
+
+    [Theory]
+    [InlineData("application", "application", "Make {0} leave the application's cluster")]
+    [InlineData("database", "database", "Make {0} leave the database's cluster")]
+    [InlineData("application", "database", "There is no member {0} in the application's cluster")]
+    [InlineData("database", "application", "There is no member {0} in the database's cluster")]
+    public async Task Action_names_its_cluster_and_takes_no_member_of_the_other(string cluster, string of, string text)
+    {
+        var member = $"127.0.0.1:{(of == "application" ? shop.RemotingPort : shop.NodePort)}";
+        var url = $"/tikv/actions/leave?cluster={cluster}&node={member}";
+
+        using var response = await shop.SendAsync(new(HttpMethod.Get, url), "admin");
+
+        Assert.Contains(string.Format(text, member), WebUtility.HtmlDecode(await response.Content.ReadAsStringAsync()));
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Actions_on_a_shared_actor_system_warn_if_its_node_is_not_safe_to_stop()
+    {
+        using var node = new TestApplication();
+        await using var app = await ManagedApplication.StartAsync(services =>
+            services.AddAkka("tikv", akka =>
+                akka.AddHocon("akka.loglevel = ERROR", HoconAddMode.Append).WithTikv(node.Place, shareActorSystem: true)
+            )
+        );
+        await app.Services.GetRequiredService<ActorSystem>().GetTikv().ReadyAsync().WaitAsync(TestApplication.Timeout);
+        var member = $"127.0.0.1:{Ports.Node + node.PortOffset}";
+
+        await app.ExpectAsync("GET /tikv/application", 200, "They are also the nodes of the database");
+        foreach (var action in new[] { "leave", "down" })
+        {
+            var request = $"POST /tikv/actions/{action}?cluster=application&node={member}";
+            await app.ExpectAsync(request, 409, $"{member} is not safe to stop now");
+        }
+
+        await app.ExpectAsync("GET /tikv/application/cluster/members", 200, "\"status\":\"Up\"");
     }
 
     public sealed class Shop : IAsyncLifetime
@@ -85,6 +134,8 @@ public sealed class ManagementEndpointTests(ManagementEndpointTests.Shop shop)
         private HttpClient _http = null!;
 
         public int RemotingPort => Ports.Management + _application.PortOffset;
+
+        public int NodePort => Ports.Node + _application.PortOffset;
 
         public async ValueTask InitializeAsync()
         {
@@ -137,6 +188,7 @@ public sealed class ManagementEndpointTests(ManagementEndpointTests.Shop shop)
                 .Get(system)
                 .ShardRegion("carts")
                 .Tell(new ShardingEnvelope("ada", "pears"), ActorRefs.NoSender);
+            await Eventually.TrueAsync(() => global::Akka.Cluster.Cluster.Get(system).IsUp, "the shop has joined");
             await system.GetTikv().ReadyAsync().WaitAsync(TestApplication.Timeout);
             await system.GetTikv().Client.Raw.PutAsync("shopping", "pears");
         }

@@ -22,6 +22,11 @@ public sealed class ManagementWithoutNodeTests(SharedPlayground cluster)
         await app.ExpectAsync("GET /tikv/cluster/members", 200, "\"pd\":\"127.0.0.1:");
         await app.ExpectAsync("DELETE /tikv/cluster/members/127.0.0.1:1", 404, "is not a member");
         await app.ExpectAsync("GET /tikv/application", 404, "no application with actors");
+        await app.ExpectAsync(
+            "POST /tikv/actions/down?cluster=application&node=a:1",
+            404,
+            "no application with actors"
+        );
         await app.ExpectAsync("GET /tikv/stores", 200, "Reported by");
         var node = (await app.Services.GetRequiredService<TikvClient>().Admin.Nodes.ListAsync()).Self.Address;
         var dialog = await app.ExpectAsync($"GET /tikv/actions/leave?node={node}", 200, $"Make {node} leave");
@@ -59,11 +64,12 @@ public sealed class ManagementWithoutNodeTests(SharedPlayground cluster)
         );
 
         await app.ExpectAsync("GET /tikv/stores", 200, "balance-leader");
-        await app.ExpectAsync("GET /tikv/application", 200, "The actor system has no cluster");
+        await app.ExpectAsync("GET /tikv/application", 200, "“shop” has no cluster");
+        await app.ExpectAsync("GET /tikv/application/cluster/members", 404, "no application with an Akka cluster");
+        await app.ExpectAsync("POST /tikv/actions/down?cluster=application&node=a:1", 404, "has no cluster");
     }
 
     [Fact]
-    [Trait("Tier", "Full")]
     public async Task Unreachable_database_leaves_the_way_to_the_page_of_the_application()
     {
         var closedPort = $"127.0.0.1:{Ports.Pd + Ports.FreeOffset()}";
