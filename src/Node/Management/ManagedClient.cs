@@ -33,8 +33,10 @@ internal sealed partial class ManagedClient(TikvClient? client, TikvNode? testNo
         // The options of a redirected client have only a placeholder for its endpoint.
         if (testNode is not null && new ManagedNode(testNode).GetClientOptions() is { } ofNode)
             return ofNode with { Keyspace = options.Keyspace, TestClock = options.TestClock };
+        // The client may know more of PD's members than its options name.
+        var endpoints = string.Join(',', Client.Connection.Pd.Addresses);
         // Each refresh of a page has clients of its own, whose connections would fill the application's log.
-        return options with { LoggerFactory = null };
+        return options with { LoggerFactory = null, Endpoints = endpoints };
     }
 
     public async Task<(bool IsReady, string Json)> CheckReadinessAsync()

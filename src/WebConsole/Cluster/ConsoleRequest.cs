@@ -17,6 +17,7 @@ public sealed class ConsoleRequest : IAsyncDisposable
     private readonly Dictionary<(string? Keyspace, bool ScansValues), TikvClient> _clients = [];
     private readonly ClusterCache _cache;
     private readonly TimeSpan _timeout;
+    private TikvClientOptions? _clientOptions;
 
     /// <param name="timeout">The timeout of each call.</param>
     internal ConsoleRequest(HttpContext http, Query query, ConsoleOptions options, ClusterCache cache, TimeSpan timeout)
@@ -54,11 +55,11 @@ public sealed class ConsoleRequest : IAsyncDisposable
     internal UserKeyConverter Keys => _cache.Keys;
 
     private TikvClientOptions ClientOptions =>
-        Options.Client()
-        ?? throw new HttpErrorException(
-            "The console needs this node's client ports, which are not open (tikv.grpc.enabled).",
-            StatusCodes.Status503ServiceUnavailable
-        );
+        _clientOptions ??= Options.Client()
+            ?? throw new HttpErrorException(
+                "The console needs this node's client ports, which are not open (tikv.grpc.enabled).",
+                StatusCodes.Status503ServiceUnavailable
+            );
 
     public async ValueTask DisposeAsync()
     {
@@ -96,6 +97,7 @@ public sealed class ConsoleRequest : IAsyncDisposable
     /// <exception cref="TikvException">No node responds.</exception>
     internal async Task ReadReportAsync(NodeReportRequest? parts = null)
     {
+        await ChooseEndpointAsync();
         _cache.Report = Report = await Admin.Monitoring.GetReportAsync(parts, Cancellation);
         if (Report.Identity is not { } identity)
             return;
@@ -157,5 +159,33 @@ public sealed class ConsoleRequest : IAsyncDisposable
             return new(fresh, null);
         var response = await AskPdAsync(admin => RegionList.ReadAsync(admin, Cancellation));
         return response with { Value = _cache.Regions = response.Value ?? _cache.Regions };
+    }
+
+    /// <summary>
+    /// Keeps only the endpoint that responds first. Each new client would otherwise spend its timeout on a dead one.
+    /// </summary>
+    private async Task ChooseEndpointAsync()
+    {
+        var options = ClientOptions;
+        var endpoints = options.Endpoints.Split(',');
+        if (endpoints.Length == 1)
+            return;
+        using var end = CancellationTokenSource.CreateLinkedTokenSource(Cancellation);
+        await Task.WhenAll(endpoints.Select(AskAsync));
+
+        async Task AskAsync(string endpoint)
+        {
+            try
+            {
+                await using var client = new TikvClient(options with { Endpoints = endpoint, CallTimeout = _timeout });
+                await client.Admin.Nodes.ListAsync(end.Token);
+                Interlocked.CompareExchange(ref _clientOptions, options with { Endpoints = endpoint }, options);
+                await end.CancelAsync();
+            }
+            catch (Exception e) when (e is TikvException or OperationCanceledException)
+            {
+                // If all endpoints fail, the request for the report says why.
+            }
+        }
     }
 }

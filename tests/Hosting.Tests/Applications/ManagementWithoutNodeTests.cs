@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.Sockets;
 using Akka.Hosting;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
@@ -53,6 +55,20 @@ public sealed class ManagementWithoutNodeTests(SharedPlayground cluster)
         var (category, text) = Assert.Single(app.Audit);
         Assert.Equal("TiKvActors.Management", category);
         Assert.Matches("^TKA910 Audit: {.*\"caller\":\"user\",\"name\":\"admin\".*\"done in the console\"}$", text);
+    }
+
+    [Fact]
+    public async Task Page_is_served_although_the_first_endpoints_are_frozen()
+    {
+        using TcpListener first = new(IPAddress.Loopback, 0),
+            second = new(IPAddress.Loopback, 0);
+        first.Start();
+        second.Start();
+        await using var app = await ManagedApplication.StartAsync(services =>
+            services.AddTikvClient($"{first.LocalEndpoint},{second.LocalEndpoint},{cluster.Endpoint}")
+        );
+
+        await app.ExpectAsync("GET /tikv/stores", 200, "balance-leader");
     }
 
     [Fact]
