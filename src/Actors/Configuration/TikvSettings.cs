@@ -79,7 +79,7 @@ internal sealed partial record TikvSettings
         ConfigurationFactory
             .FromResource("TiKvActors.Actors.reference.conf", typeof(TikvSettings).Assembly)
             .WithFallback(StorageHocon.Reference())
-            .WithFallback(ConfigurationFactory.ParseString(RemotingDefaults.Reference))
+            .WithFallback(RemotingDefaults.Reference())
             .WithFallback(ClusterSharding.DefaultConfig())
             // Akka adds these too late for its serializers to be registered.
             .WithFallback(ClusterSingleton.DefaultConfig())

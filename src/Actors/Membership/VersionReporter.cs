@@ -1,8 +1,8 @@
 using Akka.Actor;
+using TiKvActors.ActorProtocol.Tls;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Network;
-using TiKvActors.Actors.Tls;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using AkkaCluster = Akka.Cluster.Cluster;

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Security.Cryptography.X509Certificates;
 using Akka.Actor;
-using TiKvActors.Actors.Tls;
+using TiKvActors.ActorProtocol.Tls;
 
 namespace TiKvActors.Actors.Nodes;
 

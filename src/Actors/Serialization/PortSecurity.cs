@@ -3,7 +3,7 @@ using System.Net.Sockets;
 using Akka.Actor;
 using Akka.Configuration;
 using Akka.Remote.Transport.DotNetty;
-using TiKvActors.Actors.Tls;
+using TiKvActors.ActorProtocol.Tls;
 
 namespace TiKvActors.Actors.Serialization;
 

@@ -1,5 +1,6 @@
 using Akka.Actor;
 using Akka.Remote;
+using TiKvActors.ActorProtocol.Workarounds;
 
 namespace TiKvActors.Actors.Workarounds;
 

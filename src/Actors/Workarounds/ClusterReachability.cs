@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using Akka.Cluster;
 using AkkaCluster = Akka.Cluster.Cluster;
+using TiKvActors.ActorProtocol.Workarounds;
 
 namespace TiKvActors.Actors.Workarounds;
 

@@ -4,8 +4,8 @@ using Akka.Actor;
 using Akka.Configuration;
 using Akka.Remote.Transport;
 using DotNetty.Transport.Channels;
+using TiKvActors.ActorProtocol.Workarounds;
 using TiKvActors.Actors.Diagnostics;
-using TiKvActors.Actors.Tls;
 using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Actors.Workarounds;
@@ -14,9 +14,8 @@ namespace TiKvActors.Actors.Workarounds;
 /// An adapter for Akka.Remote's TCP transport that closes incoming connections when file descriptors are short
 /// (<see cref="FileDescriptors"/>). Akka has no such limit, and tells adapters of a connection only later, on another
 /// thread. So this one reaches the listening channel by reflection, and checks each connection before the next is
-/// accepted. As the only adapter that gets the transport itself, it also installs <see cref="TlsHandshakeGuard"/>,
-/// <see cref="ActorTlsHandshake"/> and <see cref="LateConnectionCloser"/>. It can be removed with those three, when
-/// Akka.Remote can refuse a connection as it accepts it.
+/// accepted. As the only adapter that gets the transport itself, it also installs <see cref="GuardedTransport"/>. It can
+/// be removed with that, when Akka.Remote can refuse a connection as it accepts it.
 /// </summary>
 internal sealed class NodeConnectionLimit : ITransportAdapterProvider
 {
@@ -31,74 +30,14 @@ internal sealed class NodeConnectionLimit : ITransportAdapterProvider
             );
         }
 
-        var limited = new LimitedTransport(wrappedTransport);
-        TlsHandshakeGuard.ContainFailures(wrappedTransport, limited.SecureOutgoing);
-        return limited;
-    }
+        return new GuardedTransport(wrappedTransport, LogRefusal) { Admission = new Acceptor() };
 
-    private sealed class LimitedTransport : Transport
-    {
-        private readonly Transport _tcp;
-        private readonly FieldInfo _serverChannel = PrivateFields.Load().ServerChannel;
-        private readonly Acceptor _acceptor;
-        private readonly LateConnectionCloser _late = new();
-
-        /// <summary>
-        /// The node that is being connected to. A channel knows only its IP address, but a certificate has its name.
-        /// </summary>
-        private readonly AsyncLocal<Address> _target = new();
-
-        public LimitedTransport(Transport tcp)
-        {
-            _tcp = tcp;
-            Config = tcp.Config;
-            System = tcp.System;
-            _acceptor = new Acceptor(channel => Secure(channel, target: null));
-        }
-
-        public override string SchemeIdentifier => _tcp.SchemeIdentifier;
-
-        public override long MaximumPayloadBytes => _tcp.MaximumPayloadBytes;
-
-        public override async Task<(Address, TaskCompletionSource<IAssociationEventListener>)> Listen()
-        {
-            // The channel accepts connections only after remoting has got this result.
-            var listening = await _tcp.Listen().ConfigureAwait(false);
-            var listener = (IChannel)_serverChannel.GetValue(_tcp)!;
-            _late.Follow(listener);
-            listener.Pipeline.AddFirst(_acceptor);
-            return listening;
-        }
-
-        public override bool IsResponsibleFor(Address remote) => _tcp.IsResponsibleFor(remote);
-
-        public override async Task<AssociationHandle> Associate(Address remoteAddress)
-        {
-            _target.Value = remoteAddress;
-            return await _tcp.Associate(remoteAddress).ConfigureAwait(false);
-        }
-
-        public override async Task<bool> Shutdown()
-        {
-            await _late.CloseAsync().ConfigureAwait(false);
-            return await _tcp.Shutdown().ConfigureAwait(false);
-        }
-
-        public override Task<bool> ManagementCommand(object message) => _tcp.ManagementCommand(message);
-
-        public void SecureOutgoing(IChannel channel) => Secure(channel, _target.Value);
-
-        private void Secure(IChannel channel, Address? target)
-        {
-            if (ActorTls.Of(System.Settings) is { } tls)
-                channel.Pipeline.AddLast(
-                    new ActorTlsHandshake(tls, target, DynamicLevelLog.Of(System, typeof(ActorTlsHandshake)))
-                );
-        }
+        void LogRefusal(string address, string reason) =>
+            DynamicLevelLog.Of(system, typeof(ActorTlsHandshake)).CertificateRefused(address, reason);
     }
 
     /// <summary>Handles what the listening channel reads: the channels of new connections.</summary>
-    private sealed class Acceptor(Action<IChannel> accepted) : ChannelHandlerAdapter
+    private sealed class Acceptor : ChannelHandlerAdapter
     {
         private readonly FieldInfo _socket = PrivateFields.Load().Socket;
         private int _open;
@@ -114,7 +53,6 @@ internal sealed class NodeConnectionLimit : ITransportAdapterProvider
 
             Interlocked.Increment(ref _open);
             _ = CountUntilClosedAsync((IChannel)message);
-            accepted((IChannel)message);
             context.FireChannelRead(message);
         }
 

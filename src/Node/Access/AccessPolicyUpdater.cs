@@ -1,7 +1,7 @@
 using Akka.Actor;
 using Akka.Event;
+using TiKvActors.ActorProtocol.Tls;
 using TiKvActors.Actors.Nodes;
-using TiKvActors.Actors.Tls;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 

@@ -4,6 +4,7 @@ using System.Security.Cryptography;
 using Akka.Actor;
 using Akka.Actor.Setup;
 using Akka.Configuration;
+using TiKvActors.ActorProtocol.Workarounds;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Meta;

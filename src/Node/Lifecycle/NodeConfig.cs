@@ -1,10 +1,10 @@
 using Akka.Actor.Setup;
 using Akka.Configuration;
 using Akka.Serialization;
+using TiKvActors.ActorProtocol.Tls;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Actors.Serialization;
-using TiKvActors.Actors.Tls;
 using TiKvActors.Node.Access;
 using TiKvActors.Node.Grpc;
 using TiKvActors.Node.Web;

@@ -2,7 +2,7 @@ using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using TiKvActors.Actors.Tls;
+using TiKvActors.ActorProtocol.Tls;
 using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Node.Web;

@@ -11,7 +11,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using TiKvActors.Actors.Tls;
+using TiKvActors.ActorProtocol.Tls;
 using TiKvActors.Actors.Workarounds;
 using TiKvActors.Node.Access;
 using TiKvActors.Storage.Resources;

@@ -70,7 +70,7 @@ public sealed class RestartedNodeTests
                     }
                     """
                 )
-                .WithFallback(ConfigurationFactory.ParseString(RemotingDefaults.Reference))
+                .WithFallback(RemotingDefaults.Reference())
         );
         system.ActorOf(Props.Create(() => new Caller(port, ports, heard)), "caller");
         return system;

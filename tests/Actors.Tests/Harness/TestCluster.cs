@@ -299,7 +299,7 @@ internal sealed class TestCluster : IAsyncDisposable
                     }
                     """
                 )
-                .WithFallback(ConfigurationFactory.ParseString(RemotingDefaults.Reference))
+                .WithFallback(RemotingDefaults.Reference())
         );
 
     internal sealed record Leadership(TestNode Node, PeerStatus Status);

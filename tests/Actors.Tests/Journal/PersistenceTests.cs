@@ -243,7 +243,7 @@ public sealed class PersistenceTests : IDisposable
                 """
             )
             .WithFallback(StorageHocon.Reference())
-            .WithFallback(ConfigurationFactory.ParseString(RemotingDefaults.Reference));
+            .WithFallback(RemotingDefaults.Reference());
 
     private ActorSystem Start() => Start(_store);
 

@@ -21,7 +21,7 @@ public sealed class MutatedBytesTests : IAsyncDisposable
 
     private readonly ActorSystem _system = ActorSystem.Create(
         "mutations",
-        ConfigurationFactory.ParseString(RemotingDefaults.Reference)
+        RemotingDefaults.Reference()
     );
 
     public async ValueTask DisposeAsync() => await _system.Terminate();

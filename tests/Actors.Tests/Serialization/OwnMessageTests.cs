@@ -34,7 +34,7 @@ public sealed class OwnMessageTests
             }
             """
         )
-        .WithFallback(ConfigurationFactory.ParseString(RemotingDefaults.Reference));
+        .WithFallback(RemotingDefaults.Reference());
 
     [Fact]
     public async Task Messages_with_a_serializer_that_names_no_types_arrive()

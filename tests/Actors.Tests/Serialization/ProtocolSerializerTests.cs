@@ -13,7 +13,7 @@ public sealed class ProtocolSerializerTests : IAsyncDisposable
 {
     private readonly ActorSystem _system = ActorSystem.Create(
         "serialization",
-        ConfigurationFactory.ParseString(RemotingDefaults.Reference)
+        RemotingDefaults.Reference()
     );
 
     public async ValueTask DisposeAsync() => await _system.Terminate();

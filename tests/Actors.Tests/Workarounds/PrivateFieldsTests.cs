@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 using Akka.Configuration;
-using TiKvActors.Actors.Workarounds;
+using TiKvActors.ActorProtocol.Workarounds;
 
 namespace TiKvActors.Actors.Tests.Workarounds;
 
@@ -26,9 +26,10 @@ public sealed class PrivateFieldsTests
     {
         var readers = Checkout
             .Files("src/Actors", "*.cs")
+            .Concat(Checkout.Files("src/ActorProtocol", "*.cs"))
             .Concat(Checkout.Files("src/Node", "*.cs"))
             .Where(file => File.ReadAllText(Path.Combine(Checkout.Root, file)).Contains("BindingFlags.NonPublic"));
 
-        Assert.Equal(["src/Actors/Workarounds/PrivateFields.cs"], readers);
+        Assert.Equal(["src/ActorProtocol/Workarounds/PrivateFields.cs"], readers);
     }
 }

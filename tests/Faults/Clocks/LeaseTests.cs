@@ -163,7 +163,7 @@ public class LeaseTests(ITestOutputHelper print)
                                     }
                                     """
                                 )
-                                .WithFallback(ConfigurationFactory.ParseString(RemotingDefaults.Reference))
+                                .WithFallback(RemotingDefaults.Reference())
                         )
                     ),
             ];

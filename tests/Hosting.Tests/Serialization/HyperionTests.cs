@@ -220,7 +220,7 @@ public sealed class HyperionTests(HyperionTests.Node node) : IClassFixture<Hyper
             .WithFallback(
                 """akka { loglevel = ERROR, actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }"""
             )
-            .WithFallback(RemotingDefaults.Reference);
+            .WithFallback(RemotingDefaults.Reference());
 
     private static Link Chain(int length) => new() { Next = length > 1 ? Chain(length - 1) : null };
 

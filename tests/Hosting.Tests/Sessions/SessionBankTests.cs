@@ -43,7 +43,7 @@ public sealed class SessionBankTests(ITestOutputHelper print)
                     akka { loglevel = ERROR, actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }
                     """
                 )
-                .WithFallback(ConfigurationFactory.ParseString(RemotingDefaults.Reference))
+                .WithFallback(RemotingDefaults.Reference())
         );
         try
         {

@@ -40,7 +40,7 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
                 akka { loglevel = ERROR, actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }
                 """
             )
-            .WithFallback(ConfigurationFactory.ParseString(RemotingDefaults.Reference))
+            .WithFallback(RemotingDefaults.Reference())
     );
 
     private TikvClient _tikv = null!;

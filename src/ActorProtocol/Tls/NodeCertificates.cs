@@ -1,7 +1,7 @@
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 
-namespace TiKvActors.Actors.Tls;
+namespace TiKvActors.ActorProtocol.Tls;
 
 /// <summary>The contents of the <c>tikv.tls</c> files at one point in time.</summary>
 /// <param name="Own">The node's certificate and the intermediate ones, which it sends in a handshake.</param>

@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 
-namespace TiKvActors.Actors.Tls;
+namespace TiKvActors.ActorProtocol.Tls;
 
 /// <summary>
 /// The certificate that the other end of a connection presented, with the chain that came with it. Immutable.

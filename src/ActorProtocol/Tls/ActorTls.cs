@@ -3,7 +3,7 @@ using Akka.Actor;
 using Akka.Actor.Setup;
 using Akka.Remote.Transport.DotNetty;
 
-namespace TiKvActors.Actors.Tls;
+namespace TiKvActors.ActorProtocol.Tls;
 
 /// <summary>
 /// The setup of TLS for the actor protocol. Both ends of a connection need a certificate of the CA that is valid for

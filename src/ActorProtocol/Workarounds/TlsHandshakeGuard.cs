@@ -3,7 +3,7 @@ using Akka.Remote.Transport;
 using DotNetty.Handlers.Tls;
 using DotNetty.Transport.Channels;
 
-namespace TiKvActors.Actors.Workarounds;
+namespace TiKvActors.ActorProtocol.Workarounds;
 
 /// <summary>
 /// Makes a failed TLS handshake fail only its connection. Akka.Remote terminates the actor system that opened the

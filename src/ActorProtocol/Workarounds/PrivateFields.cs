@@ -5,7 +5,7 @@ using Akka.Remote;
 using DotNetty.Transport.Channels;
 using DotNetty.Transport.Channels.Sockets;
 
-namespace TiKvActors.Actors.Workarounds;
+namespace TiKvActors.ActorProtocol.Workarounds;
 
 /// <summary>
 /// The private fields of Akka.Remote and DotNetty that the workarounds use. An application can choose newer versions of

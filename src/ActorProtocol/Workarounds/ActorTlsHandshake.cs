@@ -3,13 +3,11 @@ using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using Akka.Actor;
-using Akka.Event;
 using DotNetty.Handlers.Tls;
 using DotNetty.Transport.Channels;
-using TiKvActors.Actors.Diagnostics;
-using TiKvActors.Actors.Tls;
+using TiKvActors.ActorProtocol.Tls;
 
-namespace TiKvActors.Actors.Workarounds;
+namespace TiKvActors.ActorProtocol.Workarounds;
 
 /// <summary>
 /// Replaces Akka's TLS handler of one connection before the handshake. Akka's sends no intermediate certificates, and
@@ -17,7 +15,9 @@ namespace TiKvActors.Actors.Workarounds;
 /// certificate chain, and lets a connection be closed from outside.
 /// </summary>
 /// <param name="target">The node to which the connection is opened; null for an incoming connection.</param>
-internal sealed class ActorTlsHandshake(ActorTls tls, Address? target, ILoggingAdapter log) : ChannelHandlerAdapter
+/// <param name="reportRefusal">Gets the other end's address, and why its certificate is refused.</param>
+internal sealed class ActorTlsHandshake(ActorTls tls, Address? target, Action<string, string> reportRefusal)
+    : ChannelHandlerAdapter
 {
     private readonly NodeCertificates _node = tls.Current;
 
@@ -65,7 +65,7 @@ internal sealed class ActorTlsHandshake(ActorTls tls, Address? target, ILoggingA
 
         bool Refuse(string reason)
         {
-            log.CertificateRefused(target?.ToString() ?? $"{channel.RemoteAddress}", reason);
+            reportRefusal(target?.ToString() ?? $"{channel.RemoteAddress}", reason);
             return false;
         }
     }

@@ -2,7 +2,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using TiKvActors.Protocol.Common;
 
-namespace TiKvActors.Actors.Tls;
+namespace TiKvActors.ActorProtocol.Tls;
 
 /// <summary>
 /// Finds the reasons why other nodes and clients would refuse a node's certificate. Each is the end of a sentence about

@@ -3,7 +3,7 @@ using System.Net.Sockets;
 using System.Reflection;
 using DotNetty.Transport.Channels;
 
-namespace TiKvActors.Actors.Workarounds;
+namespace TiKvActors.ActorProtocol.Workarounds;
 
 /// <summary>
 /// Closes the connections that arrive while the transport shuts down. Akka.Remote and DotNetty leave them open until

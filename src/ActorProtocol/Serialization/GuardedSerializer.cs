@@ -5,7 +5,7 @@ using Akka.Configuration;
 using Akka.Dispatch.SysMsg;
 using Akka.Serialization;
 
-namespace TiKvActors.Actors.Serialization;
+namespace TiKvActors.ActorProtocol.Serialization;
 
 /// <summary>
 /// Wraps one of Akka's own serializers, under the same identifier, to protect the node from messages from the network.
