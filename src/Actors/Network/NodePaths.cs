@@ -48,6 +48,14 @@ internal static class NodePaths
     public static string Root(ActorSystem system, string address) =>
         $"{((ExtendedActorSystem)system).Provider.DefaultAddress.Protocol}://{system.Name}@{address}";
 
+    /// <summary>
+    /// Returns whether an actor runs on this node or another member. A node must watch no others: Akka would quarantine
+    /// their system if it pauses, which locks it out until it restarts.
+    /// </summary>
+    public static bool IsInCluster(this ActorSystem system, IActorRef actor) =>
+        actor.Path.Address.HasLocalScope
+        || Akka.Cluster.Cluster.Get(system).State.Members.Any(member => member.Address.Equals(actor.Path.Address));
+
     /// <summary>Returns an address in the form in which nodes store and compare it.</summary>
     public static string HostAndPort(this Address address) => $"{address.Host}:{address.Port}";
 

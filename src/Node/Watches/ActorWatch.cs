@@ -23,6 +23,9 @@ internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes,
 
     private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(5);
 
+    /// <summary>The longest time without a batch, so that each side notices when the other is gone.</summary>
+    private static readonly TimeSpan _maxQuiet = TimeSpan.FromSeconds(2);
+
     private readonly long _limit =
         Math.Min(request.MaxResponseBytes == 0 ? DefaultMessageBytes : request.MaxResponseBytes, maxMessageBytes)
         - HeadroomBytes;
@@ -30,6 +33,7 @@ internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes,
     private readonly SemaphoreSlim _acknowledged = new(0);
     private ChangeBatch _batch = new() { Id = request.Id, Number = 1 };
     private long _bytes;
+    private string _cursor = request.From;
 
     /// <summary>The number of the batch that is not acknowledged yet; 0 if none.</summary>
     private ulong _awaited;
@@ -69,6 +73,12 @@ internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes,
                 next = updates.MoveNextAsync().AsTask();
                 if (!next.IsCompletedSuccessfully || _bytes > _limit)
                     await SendAsync().ConfigureAwait(false);
+                while (!await CompletesSoonAsync(next).ConfigureAwait(false))
+                {
+                    _batch.Updates.Add(new Update { Cursor = _cursor, IsPartial = true });
+                    await SendAsync().ConfigureAwait(false);
+                }
+
                 await next.ConfigureAwait(false);
                 await AddAsync(updates.Current).ConfigureAwait(false);
             }
@@ -79,6 +89,12 @@ internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes,
             await next.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await updates.DisposeAsync().ConfigureAwait(false);
         }
+    }
+
+    private static async Task<bool> CompletesSoonAsync(Task next)
+    {
+        await next.WaitAsync(_maxQuiet).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return next.IsCompleted;
     }
 
     private async Task AddAsync(WatchUpdate update)
@@ -112,6 +128,7 @@ internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes,
             Cursor = $"{update.Cursor}",
             WaitingFor = string.Concat((update.WaitingFor ?? "").EnumerateRunes().Take(300)),
         };
+        _cursor = rest.Cursor;
         part.Cursor = rest.Cursor;
         part.WaitingFor = rest.WaitingFor;
         part.IsPartial = update.IsPartial;

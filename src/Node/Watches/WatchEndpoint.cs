@@ -1,4 +1,5 @@
 using Akka.Actor;
+using TiKvActors.Actors.Network;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
 using Reason = TiKvActors.Protocol.SubscriptionEnded.Types.Reason;
@@ -7,7 +8,7 @@ namespace TiKvActors.Node.Watches;
 
 /// <summary>
 /// The endpoint <c>/user/tikv/watch</c>. Runs a watch of the client library for each subscription, until its subscriber
-/// stops.
+/// unsubscribes, stops asking for batches, or stops on a member of the cluster.
 /// </summary>
 /// <param name="createClient">Creates a client of a keyspace.</param>
 /// <param name="maxMessageBytes">The size of the largest message that this node can send.</param>
@@ -85,7 +86,9 @@ internal sealed class WatchEndpoint(Func<string?, TikvClient> createClient, long
             _clients[request.Keyspace] = (client, users + 1);
 
             var watch = new ActorWatch(request, maxMessageBytes, batch => subscriber.Tell(batch, self));
-            _bySubscriber.TryAdd(Context.Watch(subscriber), []);
+            if (Context.System.IsInCluster(subscriber))
+                Context.Watch(subscriber);
+            _bySubscriber.TryAdd(subscriber, []);
             _bySubscriber[subscriber].Add(id, watch);
             Task.Run(() => watch.RunAsync(client))
                 .PipeTo(Self, failure: e => new Ended(subscriber, request, NoticeOf(id, e)));

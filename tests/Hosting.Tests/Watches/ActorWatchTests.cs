@@ -1,8 +1,10 @@
+using System.Threading.Channels;
 using Akka.Actor;
-using Akka.Configuration;
+using Akka.Dispatch.SysMsg;
 using TiKvActors.ActorProtocol;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
+using TiKvActors.Stress;
 
 namespace TiKvActors.Hosting.Tests.Watches;
 
@@ -15,16 +17,7 @@ public sealed class ActorWatchTests(SharedPlayground cluster)
     public async Task Subscription_delivers_more_than_a_frame_holds_and_ends_with_its_subscriber()
     {
         await using var client = new TikvClient(cluster.Endpoint);
-        using var system = ActorSystem.Create(
-            "shop",
-            ConfigurationFactory
-                .ParseString(
-                    """
-                    akka { loglevel = ERROR, actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }
-                    """
-                )
-                .WithFallback(TikvActorProtocol.Config)
-        );
+        using var system = ApplicationSystem.Create();
         var inbox = Inbox.Create(system);
         var props = Props.Create(() => new WatchExamples.Settings(cluster.ActorAddress, inbox.Receiver));
         await PutAsync(1, "setting:a");
@@ -44,8 +37,6 @@ public sealed class ActorWatchTests(SharedPlayground cluster)
             Assert.IsType<SubscriptionEnded>(await inbox.ReceiveAsync(_timeout)).Message
         );
 
-        async Task<double> CountAsync() => (await Scrape.OfAsync(cluster.Management)).Sum("tikv_watch_subscriptions");
-
         Task PutAsync(int bytes, params string[] keys) =>
             client.Transactions.RunAsync(async transaction =>
             {
@@ -61,6 +52,28 @@ public sealed class ActorWatchTests(SharedPlayground cluster)
                     Assert.IsType<ChangeBatch.Types.Change>(await inbox.ReceiveAsync(_timeout)).Key.ToStringUtf8()
                 );
         }
+    }
+
+    [Fact]
+    public async Task Quiet_subscription_gets_batches_and_its_node_does_not_watch_an_outside_subscriber()
+    {
+        using var system = ApplicationSystem.Create();
+        var subscriber = new Subscriber((ExtendedActorSystem)system);
+        var node = TikvActorProtocol.Get(system).Watches(cluster.ActorAddress);
+        var subscription = WatchRequests.Prefix("quiet:");
+        subscription.Raw = true;
+        node.Tell(subscription, subscriber);
+
+        ChangeBatch last;
+        do
+        {
+            last = Assert.IsType<ChangeBatch>(
+                await subscriber.Received.Reader.ReadAsync().AsTask().WaitAsync(_timeout)
+            );
+            node.Tell(WatchRequests.Next(last), subscriber);
+        } while (last.Updates is not [{ IsPartial: true, Changes: [] }]);
+
+        node.Tell(new UnsubscribeRequest { Id = subscription.Id }, subscriber);
     }
 
     [Fact]
@@ -96,5 +109,29 @@ public sealed class ActorWatchTests(SharedPlayground cluster)
             lock (console)
                 return printed.ToString().Contains("Put setting:z = <blue>");
         }
+    }
+
+    private async Task<double> CountAsync() =>
+        (await Scrape.OfAsync(cluster.Management)).Sum("tikv_watch_subscriptions");
+
+    /// <summary>Records all messages, including the system message with which a node would watch it.</summary>
+    private sealed class Subscriber : MinimalActorRef
+    {
+        public Subscriber(ExtendedActorSystem system)
+        {
+            Provider = system.Provider;
+            Path = Provider.TempPath();
+            Provider.RegisterTempActor(this, Path);
+        }
+
+        public Channel<object> Received { get; } = Channel.CreateUnbounded<object>();
+
+        public override ActorPath Path { get; }
+
+        public override IActorRefProvider Provider { get; }
+
+        public override void SendSystemMessage(ISystemMessage message) => Received.Writer.TryWrite(message);
+
+        protected override void TellInternal(object message, IActorRef sender) => Received.Writer.TryWrite(message);
     }
 }

@@ -23,19 +23,24 @@ internal static class WatchExamples
     // begin
     public sealed class Settings : ReceiveActor
     {
+        private readonly SubscribeRequest _subscription = WatchRequests.Prefix("setting:");
+        private readonly ActorSelection _node;
+
         public Settings(string node, IActorRef listener)
         {
-            var subscription = WatchRequests.Prefix("setting:");
-            subscription.CurrentValues = true;
-            TikvActorProtocol.Get(Context.System).Watches(node).Tell(subscription);
+            _node = TikvActorProtocol.Get(Context.System).Watches(node);
+            _subscription.CurrentValues = true;
+            _node.Tell(_subscription);
             Receive<ChangeBatch>(batch =>
             {
                 foreach (var change in batch.Updates.SelectMany(update => update.Changes))
                     listener.Tell(change);
-                Sender.Tell(WatchRequests.Next(batch));
+                _node.Tell(WatchRequests.Next(batch));
             });
             Receive<SubscriptionEnded>(ended => listener.Tell(ended));
         }
+
+        protected override void PostStop() => _node.Tell(new UnsubscribeRequest { Id = _subscription.Id });
     }
     // end
 }
