@@ -44,7 +44,9 @@ public sealed class TxnRequests
 
     /// <summary>Builds the request that begins the transaction. It can be sent again if it gets no response.</summary>
     /// <param name="pessimistic">Whether keys are locked when they are written, instead of at the commit.</param>
-    /// <param name="placementKey">A key on whose leader's node the session should run; empty for any node.</param>
+    /// <param name="placementKey">
+    /// A key on whose leader's node the session should run; empty for the node that gets the request.
+    /// </param>
     /// <param name="serializable">
     /// Whether the commit also fails if keys or ranges that the transaction has only read have changed. False:
     /// snapshot isolation.

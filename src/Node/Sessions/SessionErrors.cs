@@ -27,7 +27,7 @@ internal static class SessionErrors
         return error;
     }
 
-    /// <summary>Returns the error for a session that doesn't exist on this node.</summary>
+    /// <summary>Returns the error for a session that doesn't exist.</summary>
     public static TxnSessionError Unknown(ITxnSessionRequest request) =>
         request is TxnCommitRequest
             ? Of(

@@ -46,20 +46,16 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
         );
     }
 
-    /// <summary>Creates the sessions' client. Null until the node serves gRPC clients.</summary>
+    /// <summary>Creates the sessions' client. Null until the node has started.</summary>
     public Func<TikvClient>? CreateClient { get; set; }
 
     /// <summary>Returns the transactions of the client that all sessions share.</summary>
-    /// <exception cref="ConnectionFailedException">The node does not serve gRPC clients.</exception>
+    /// <exception cref="ConnectionFailedException">The node is still starting.</exception>
     public ITransactionClient GetTransactions()
     {
         lock (_gate)
         {
-            _client ??= CreateClient?.Invoke()
-                ?? throw new ConnectionFailedException(
-                    "transaction sessions need the node's gRPC client ports, "
-                        + "which are not open (tikv.grpc.enabled)"
-                );
+            _client ??= CreateClient?.Invoke() ?? throw new ConnectionFailedException("the node is still starting");
             return _client.Transactions;
         }
     }

@@ -8,10 +8,11 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Node.Sessions;
 
 /// <summary>
-/// Creates the names of sessions. The first part is the shard, which determines on which node the session runs; the
-/// second is the id that the caller has chosen. A shard near a key is named after the start of the key's region instead
-/// of the key, because the shard coordinator remembers every shard that ever existed.
+/// Creates the names of sessions. The first part says where the session runs: on a node, or in a shard. The second is
+/// the id that the caller has chosen. A shard near a key is named after the start of the key's region instead of the
+/// key, because the shard coordinator remembers every shard that ever existed.
 /// <code>
+///   @n1:2551/ID            on that node
 ///   x000000616461...-ID    on the node that leads the region of "ada..."
 ///   any17-ID               on the node that has the shard any17
 /// </code>
@@ -26,6 +27,13 @@ internal static class SessionIds
 
     private static readonly RangeShardIds _ranges = new(RangeShardIds.MaxPrefixBytes);
 
+    /// <param name="address">host:port of the node's actor protocol.</param>
+    public static string OnNode(string address, string id) => $"@{address}/{id}";
+
+    /// <returns>The address in the name; null if it has none.</returns>
+    public static string? NodeOf(string session) =>
+        session.Split('/', 2) is [['@', .. var address], _] ? address : null;
+
     public static string Near(ReadOnlySpan<byte> regionStart, string id) =>
         _ranges.EntityId(RangeShardIds.Txn, regionStart.ToArray(), id);
 
@@ -36,7 +44,7 @@ internal static class SessionIds
         return $"{Anywhere}{shard:d2}-{id}";
     }
 
-    /// <returns>The shard in the name; null if it is not the name of a session.</returns>
+    /// <returns>The shard in the name; null if it has none.</returns>
     public static string? ShardOf(string session)
     {
         if (!session.StartsWith(Anywhere, StringComparison.Ordinal))

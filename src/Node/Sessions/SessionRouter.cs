@@ -1,12 +1,17 @@
 using Akka.Actor;
+using Akka.Cluster.Sharding;
+using TiKvActors.Actors.Identity;
+using TiKvActors.Actors.Network;
 using TiKvActors.Protocol;
+using AkkaCluster = Akka.Cluster.Cluster;
 using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 
 namespace TiKvActors.Node.Sessions;
 
 /// <summary>
 /// The endpoint <c>/user/tikv/txn</c>. Gives new sessions their names, and forwards requests to the nodes on which the
-/// sessions run. Answers requests about the outcome of a transaction itself, because they need no session.
+/// sessions run. A session is its child, unless it has a placement key, this node is leaving, or the cluster has older
+/// nodes, which can route only to shards. It answers requests about outcomes itself, because they need no session.
 /// </summary>
 /// <param name="region">The shard region of the sessions.</param>
 internal sealed class SessionRouter(SessionHost host, IActorRef region) : UntypedActor
@@ -19,6 +24,11 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
     /// <param name="Begin">The request, with the name of the new session.</param>
     private sealed record Placed(IActorRef Caller, TxnBeginRequest Begin);
 
+    private readonly AkkaCluster _cluster = AkkaCluster.Get(Context.System);
+    private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
+    private readonly string _address = AkkaCluster.Get(Context.System).SelfAddress.HostAndPort();
+    private readonly Dictionary<string, IActorRef> _sessions = [];
+    private readonly Dictionary<IActorRef, string> _names = [];
     private int _lookups;
 
     public static Props Props(SessionHost host, IActorRef region) =>
@@ -30,6 +40,16 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
         {
             case TxnBeginRequest begin:
                 Begin(begin.Clone());
+                break;
+            case ITxnSessionRequest request when _sessions.TryGetValue(request.Session, out var session):
+                session.Forward(request);
+                break;
+            case ITxnSessionRequest request when SessionIds.NodeOf(request.Session) is { } node:
+                ForwardTo(node, request);
+                break;
+            case Passivate passivate when _names.Remove(Sender, out var name):
+                _sessions.Remove(name);
+                Sender.Tell(passivate.StopMessage);
                 break;
             case ITxnSessionRequest request when SessionIds.ShardOf(request.Session) is null:
                 Refuse(
@@ -78,6 +98,8 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
                 begin,
                 $"the id of the session has {begin.Id.Length} characters, the limit is {SessionIds.MaxIdLength}"
             );
+        else if (begin.PlacementKey.IsEmpty && _version.Current >= ClusterVersions.Fourth && MayBeginHere(begin))
+            BeginHere(begin);
         else if (begin.PlacementKey.IsEmpty || host.IsLeaving)
         {
             begin.Session = SessionIds.OnAnyNode(begin.Id);
@@ -96,6 +118,37 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
                     failure: e => new Answered(caller, new TxnBeginResponse { Error = SessionErrors.Of(e) })
                 );
         }
+    }
+
+    private bool MayBeginHere(TxnBeginRequest begin) =>
+        !host.IsLeaving || _sessions.ContainsKey(SessionIds.OnNode(_address, begin.Id));
+
+    private void BeginHere(TxnBeginRequest begin)
+    {
+        begin.Session = SessionIds.OnNode(_address, begin.Id);
+        if (!_sessions.TryGetValue(begin.Session, out var session))
+        {
+            session = Context.ActorOf(TxnSessionActor.Props(host, begin.Session));
+            _sessions.Add(begin.Session, session);
+            _names.Add(session, begin.Session);
+        }
+
+        session.Forward(begin);
+    }
+
+    private void ForwardTo(string node, ITxnSessionRequest request)
+    {
+        if (node != _address && _cluster.State.Members.Any(member => member.Address.HostAndPort() == node))
+        {
+            Context.System.ActorAt(node, Self.Path.Name).Tell(request, Sender);
+            return;
+        }
+
+        var response = request.NewResponse();
+        response.Session = request.Session;
+        if (request is not TxnRollbackRequest)
+            response.Error = SessionErrors.Unknown(request);
+        Sender.Tell(response);
     }
 
     private async Task<TxnBeginRequest> PlaceAsync(TxnBeginRequest begin)

@@ -33,10 +33,7 @@ internal sealed class SessionsExtension : IExtension
         Started = StartAsync(system);
     }
 
-    /// <summary>
-    /// Creates the client of the sessions. Null until the node serves gRPC clients; until then, new sessions are
-    /// refused.
-    /// </summary>
+    /// <inheritdoc cref="SessionHost.CreateClient"/>
     public Func<TikvClient>? CreateClient
     {
         get => _host.CreateClient;

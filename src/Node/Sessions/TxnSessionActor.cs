@@ -2,8 +2,8 @@ using Akka.Actor;
 using Akka.Cluster.Sharding;
 using Akka.Event;
 using TiKvActors.Actors.Membership;
+using TiKvActors.Actors.Network;
 using TiKvActors.Protocol;
-using AkkaCluster = Akka.Cluster.Cluster;
 using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 
 namespace TiKvActors.Node.Sessions;
@@ -16,7 +16,7 @@ namespace TiKvActors.Node.Sessions;
 ///    └─────────────────────────(any other request: the session is unknown)─────────────────────────┘
 /// </code>
 /// A failed session stays for a while, so that later requests learn the reason. A session never stops on its own, but
-/// asks its shard to stop it. So no message is lost: the shard delivers later messages to a new session.
+/// asks its parent, a shard or the router, to stop it. So no message is lost: the parent takes care of later ones.
 /// </summary>
 internal sealed class TxnSessionActor(SessionHost host, string name) : UntypedActor, IWithTimers
 {
@@ -24,8 +24,7 @@ internal sealed class TxnSessionActor(SessionHost host, string name) : UntypedAc
     private const int MaxWaiting = 256;
 
     /// <summary>
-    /// The shard's stop message. The shard sends it when the session has asked for it, or when the shard moves to
-    /// another node.
+    /// The stop message. The parent sends it when the session has asked for it, or when its shard moves.
     /// </summary>
     public sealed class Stop
     {
@@ -355,15 +354,9 @@ internal sealed class TxnSessionActor(SessionHost host, string name) : UntypedAc
     /// Returns whether the session can watch the caller: it must be an actor on a member of the cluster. The temporary
     /// actors of Ask don't count, because they end after each response.
     /// </summary>
-    private static bool IsOnClusterMember(IActorRef caller)
-    {
-        var path = caller.Path;
-        return !caller.Equals(Context.System.DeadLetters)
-            && path.Elements is not ["temp", ..]
-            && !Receptionist.IsTunnel(path)
-            && (
-                path.Address.HasLocalScope
-                || AkkaCluster.Get(Context.System).State.Members.Any(m => m.Address.Equals(path.Address))
-            );
-    }
+    private static bool IsOnClusterMember(IActorRef caller) =>
+        !caller.Equals(Context.System.DeadLetters)
+        && caller.Path.Elements is not ["temp", ..]
+        && !Receptionist.IsTunnel(caller.Path)
+        && Context.System.IsInCluster(caller);
 }

@@ -76,6 +76,9 @@ internal sealed class SessionOwner
         return Assert.IsType<T>(response);
     }
 
+    /// <summary>Returns an owner of the same session that sends its requests to another node.</summary>
+    public SessionOwner Through(string node) => new(_system, node) { Session = Session };
+
     public void Die() => _system.Stop(_self);
 
     private static T Done<T>(T response)

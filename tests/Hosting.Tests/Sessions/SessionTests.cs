@@ -50,6 +50,11 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         await _cluster.StartAsync(0, 1, 2);
         await _cluster.AreMembersAsync(0, 1, 2);
         _tikv = await TikvClient.ConnectAsync(_cluster.Endpoints);
+        foreach (var node in Enumerable.Range(0, 3).Select(_cluster.AddressOf))
+            await Eventually.TrueAsync(
+                () => BeginsHereAsync(node),
+                "the cluster's version lets sessions stay on their node"
+            );
     }
 
     public async ValueTask DisposeAsync()
@@ -107,21 +112,20 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         await owner.BeginAsync(new TxnBeginRequest { Id = "patient" });
         var leaving = _cluster.NodeAt(owner.Node);
         var other = _cluster.AddressOf((leaving + 1) % 3);
-        owner = new SessionOwner(_stranger, other);
-        await owner.BeginAsync(new TxnBeginRequest { Id = "patient" });
-        var idle = new SessionOwner(_stranger, other);
-        await idle.BeginAsync(new TxnBeginRequest { Id = SameShardAs("patient") });
-        Assert.Equal(owner.Node, idle.Node);
+        var idle = new SessionOwner(_stranger, owner.Node);
+        await idle.BeginAsync();
+        idle = idle.Through(other);
         await _cluster[leaving].SignalAsync("TERM");
-        var next = new SessionOwner(_stranger, other);
+        var next = new SessionOwner(_stranger, owner.Node);
         await Eventually.TrueAsync(
             async () =>
             {
-                await next.BeginAsync(new TxnBeginRequest { Id = SameShardAs("patient", Guid.NewGuid().ToString()) });
+                await next.BeginAsync();
                 return next.Node != owner.Node;
             },
             "another node takes what begins"
         );
+        owner = owner.Through(other);
         await owner.DoAsync<TxnPutResponse>(Put(("drained", "yes")));
         await owner.DoAsync<TxnCommitResponse>(new TxnCommitRequest { Writes = 1 });
         // The node waits for this idle transaction only until tikv.txn.drain-timeout.
@@ -293,17 +297,16 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
 
         // A node with tikv.txn.max-sessions open sessions refuses new ones until one of them ends.
         var many = new List<SessionOwner>();
-        TxnBeginRequest Another() => new() { Id = SameShardAs("crowd", Guid.NewGuid().ToString()) };
         for (var i = 0; i < MaxSessions; i++)
         {
             many.Add(new SessionOwner(_stranger, _cluster.AddressOf(0)));
-            await many[^1].BeginAsync(Another());
+            await many[^1].BeginAsync();
         }
 
-        Assert.Equal(Kind.ServerIsBusy, (await owner.AskAsync<TxnBeginResponse>(Another())).Error.Kind);
+        Assert.Equal(Kind.ServerIsBusy, (await owner.AskAsync<TxnBeginResponse>(new TxnBeginRequest())).Error.Kind);
         foreach (var one in many)
             await one.DoAsync<TxnRollbackResponse>(new TxnRollbackRequest());
-        await owner.BeginAsync(Another());
+        await owner.BeginAsync();
         await owner.DoAsync<TxnRollbackResponse>(new TxnRollbackRequest());
     }
 
@@ -322,18 +325,20 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
     private async Task<(SessionOwner First, SessionOwner Second)> TwoOnOneNodeAsync(string through)
     {
         var first = new SessionOwner(_stranger, through);
-        await first.BeginAsync(new TxnBeginRequest { Id = "one" });
+        await first.BeginAsync();
         var second = new SessionOwner(_stranger, through);
-        await second.BeginAsync(new TxnBeginRequest { Id = SameShardAs("one") });
+        await second.BeginAsync();
         Assert.Equal(first.Node, second.Node);
         return (first, second);
     }
 
-    /// <summary>Returns another id of the same shard, so that both sessions are on the same node.</summary>
-    private static string SameShardAs(string id, string prefix = "") =>
-        Enumerable.Range(0, int.MaxValue).Select(i => $"{prefix}{i}").First(other => Shard(other) == Shard(id));
-
-    private static string Shard(string id) => Node.Sessions.SessionIds.OnAnyNode(id).Split('-')[0];
+    private async Task<bool> BeginsHereAsync(string node)
+    {
+        var owner = new SessionOwner(_stranger, node);
+        await owner.BeginAsync();
+        await owner.DoAsync<TxnRollbackResponse>(new TxnRollbackRequest());
+        return Node.Sessions.SessionIds.NodeOf(owner.Session) == node;
+    }
 
     private static async Task<ulong> OutcomeAsync(SessionOwner owner, TxnOutcomeRequest request)
     {
