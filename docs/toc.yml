@@ -17,6 +17,7 @@
     - href: coding/patterns.md
     - href: coding/applications.md
     - href: coding/instances.md
+    - href: coding/actor-messages.md
     - href: coding/actors.md
     - href: coding/watch.md
     - href: coding/persistence.md
@@ -67,6 +68,7 @@
     - href: internals/overload.md
     - href: internals/links.md
     - href: internals/wire.md
+    - href: internals/actor-calls.md
     - href: internals/leases.md
     - href: internals/health.md
     - href: internals/serializable.md

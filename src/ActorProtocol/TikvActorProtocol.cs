@@ -10,10 +10,11 @@ namespace TiKvActors.ActorProtocol;
 /// <summary>Lets an actor system that is not a node send requests to nodes. Thread-safe.</summary>
 public sealed class TikvActorProtocol : IExtension
 {
+    internal const string NodeSystemName = "tikv";
+
     // Nodes register their serializer under another name, so this configuration can't replace it, or the checks that it
     // runs.
     private const string Alias = "tikvactors-client";
-    private const string NodeSystemName = "tikv";
 
     private readonly ExtendedActorSystem _system;
 
@@ -110,9 +111,18 @@ public sealed class TikvActorProtocol : IExtension
             throw new ConfigurationException(
                 "the actor system can't reach nodes: set akka.actor.provider to remote or cluster"
             );
+        if (FindOtherSerializer(system) is { } other)
+            throw new ConfigurationException(
+                $"{other.GetType()} has the identifier {ProtocolSerializer.Id}, which TiKvActors needs"
+            );
+    }
 
-        // If two serializers have the same identifier, Akka silently passes the incoming messages of both to one of
-        // them.
+    /// <summary>
+    /// Returns a serializer that has the identifier of <see cref="ProtocolSerializer"/>; null if none. Akka would
+    /// silently pass the incoming messages of both to one of them.
+    /// </summary>
+    internal static Serializer? FindOtherSerializer(ExtendedActorSystem system)
+    {
         var bound = system
             .Settings.Config.GetConfig("akka.actor.serialization-bindings")
             .AsEnumerable()
@@ -122,15 +132,9 @@ public sealed class TikvActorProtocol : IExtension
         var added = system.Settings.Setup.Get<SerializationSetup>() is { HasValue: true } setup
             ? setup.Value.CreateSerializers(system).Select(details => details.Serializer)
             : [];
-        if (
-            bound
-                .Concat(added)
-                .FirstOrDefault(s => s is not ProtocolSerializer && s.Identifier == ProtocolSerializer.Id) is
-            { } other
-        )
-            throw new ConfigurationException(
-                $"{other.GetType()} has the identifier {ProtocolSerializer.Id}, which TiKvActors needs"
-            );
+        return bound
+            .Concat(added)
+            .FirstOrDefault(s => s is not ProtocolSerializer && s.Identifier == ProtocolSerializer.Id);
     }
 
     private sealed class Provider : ExtensionIdProvider<TikvActorProtocol>

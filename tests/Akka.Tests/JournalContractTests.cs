@@ -6,15 +6,26 @@ using TiKvActors.Persistence.Rows;
 namespace TiKvActors.Akka.Tests;
 
 [Collection(nameof(SharedCluster))]
-public sealed class JournalContractTests(SharedCluster shared) : JournalPluginTests
+public sealed class GrpcJournalContractTests(SharedCluster shared) : JournalContractTests(shared.StartSystem);
+
+[Trait("Tier", "Full")]
+[Collection(nameof(SharedCluster))]
+public sealed class ActorJournalContractTests(SharedCluster shared) : JournalContractTests(shared.StartRemoteSystem);
+
+/// <param name="start">Starts a system whose journal has a key prefix.</param>
+public abstract class JournalContractTests(Func<string, ActorSystem> start) : JournalPluginTests
 {
     private ActorSystem? _system;
 
-    protected override ActorSystem System => _system ??= shared.StartSystem(Id);
+    protected override ActorSystem System => _system ??= start(Id);
 
     protected override string PluginId => "akka.persistence.journal.tikv";
 
-    public override async ValueTask DisposeAsync() => await ReopenAsync();
+    public override async ValueTask DisposeAsync()
+    {
+        await ReopenAsync();
+        GC.SuppressFinalize(this);
+    }
 
     protected override Task ReopenAsync() => Interlocked.Exchange(ref _system, null)?.Terminate() ?? Task.CompletedTask;
 

@@ -2,6 +2,8 @@ using Akka.Actor;
 using Akka.Configuration;
 using Akka.Hosting;
 using TiKvActors.ActorProtocol;
+using TiKvActors.Actors.Network;
+using TiKvActors.Client;
 using TiKvActors.Hosting;
 using TiKvActors.Persistence;
 
@@ -19,21 +21,20 @@ public sealed class SharedCluster : IAsyncLifetime, ICollectionFixture<SharedClu
 
     /// <summary>Starts an actor system that has the plugins by HOCON alone.</summary>
     public ActorSystem StartSystem(string keyPrefix) =>
-        ActorSystem.Create(
-            "plain",
-            ConfigurationFactory
-                .ParseString(
-                    $$"""
-                    akka.loglevel = WARNING
-                    # The shared tests need a type that its serializer refuses.
-                    akka.actor.serialization-bindings { "TiKvActors.Protocol.Eraftpb.Entry, TiKvActors.Protocol" = tikvactors-client }
-                    akka.persistence.journal.tikv { connection-string = "{{Cluster.ConnectionString}}", key-prefix = "{{keyPrefix}}" }
-                    akka.persistence.snapshot-store.tikv { connection-string = "{{Cluster.ConnectionString}}", key-prefix = "{{keyPrefix}}" }
-                    """
-                )
-                .WithFallback(TikvPersistence.DefaultConfiguration)
-                .WithFallback(TikvActorProtocol.Config)
-        );
+        ActorSystem.Create("plain", ConfigOf(Cluster.ConnectionString, keyPrefix));
+
+    /// <summary>Starts an actor system whose plugins send actor messages.</summary>
+    public ActorSystem StartRemoteSystem(string keyPrefix)
+    {
+        var node = ((ExtendedActorSystem)Cluster.Nodes[0].System).Provider.DefaultAddress.HostAndPort();
+        Config remoting =
+            """akka { actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }""";
+        var setup = BootstrapSetup
+            .Create()
+            .WithConfig(remoting.WithFallback(ConfigOf(connectionString: "", keyPrefix)))
+            .And(new TikvClientSetup(system => new TikvClient(node, new TikvClientOptions().UseActorMessages(system))));
+        return ActorSystem.Create("remote", setup);
+    }
 
     /// <summary>Starts an application with an empty journal.</summary>
     internal Task<Application> StartAsync(string hocon = "") =>
@@ -41,4 +42,18 @@ public sealed class SharedCluster : IAsyncLifetime, ICollectionFixture<SharedClu
 
     internal TikvPersistenceOptions NewJournal() =>
         new() { ConnectionString = Cluster.ConnectionString, KeyPrefix = $"{Guid.NewGuid()}/" };
+
+    private static Config ConfigOf(string connectionString, string keyPrefix) =>
+        ConfigurationFactory
+            .ParseString(
+                $$"""
+                akka.loglevel = WARNING
+                # The shared tests need a type that its serializer refuses.
+                akka.actor.serialization-bindings { "TiKvActors.Protocol.Eraftpb.Entry, TiKvActors.Protocol" = tikvactors-client }
+                akka.persistence.journal.tikv { connection-string = "{{connectionString}}", key-prefix = "{{keyPrefix}}" }
+                akka.persistence.snapshot-store.tikv { connection-string = "{{connectionString}}", key-prefix = "{{keyPrefix}}" }
+                """
+            )
+            .WithFallback(TikvPersistence.DefaultConfiguration)
+            .WithFallback(TikvActorProtocol.Config);
 }

@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Hosting.Tests;
 
 /// <summary>
-/// Raw requests by messages, as docs/coding/actors.md shows them.
+/// Raw requests by messages, as docs/coding/actor-messages.md shows them.
 /// </summary>
 internal static class ActorClientExample
 {

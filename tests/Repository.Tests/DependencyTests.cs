@@ -35,7 +35,7 @@ public class DependencyTests
     [InlineData("Regions", "Coprocessor Raft Storage", "")]
     [InlineData("Cluster", "Raft Regions Storage", "")]
     [InlineData("Placement", "", "Cronos")]
-    [InlineData("ActorProtocol", "", "Akka DotNetty")]
+    [InlineData("ActorProtocol", "", "Akka DotNetty Grpc.Core.Api")]
     [InlineData("Actors", "ActorProtocol Cluster Placement Raft Regions Storage", "Akka DotNetty")]
     [InlineData("Client", "", "Cronos DistributedLock Grpc.Core.Api Grpc.Net.Client")]
     [InlineData("Akka", "ActorProtocol Client", "Akka")]

@@ -41,7 +41,7 @@ internal sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
     /// <summary>
     /// Closes the connection once a certificate of the chain has expired, or the node no longer trusts its CA.
     /// </summary>
-    /// <param name="current">Returns the node's certificates. The result is the same object until they change.</param>
+    /// <param name="current">Returns the node's certificates. The results are equal until they change.</param>
     /// <param name="closed">Completes when the connection has ended.</param>
     /// <param name="isRefused">A further condition that closes the connection.</param>
     public async Task CloseWhenUntrustedAsync(
@@ -56,7 +56,7 @@ internal sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
         while (await Task.WhenAny(closed, Task.Delay(_checkInterval)).ConfigureAwait(false) != closed)
         {
             var node = current();
-            if (!ReferenceEquals(node, checkedWith))
+            if (node != checkedWith)
                 end = TrustedUntil(node);
             checkedWith = node;
             if (TimeProvider.System.GetUtcNow().UtcDateTime > end || isRefused?.Invoke() == true)

@@ -24,7 +24,7 @@ internal sealed class BackupRunner : UntypedActor
     private readonly HashSet<string> _divergedLocations = [];
 
     private IBackupClient Client =>
-        _client ?? throw new InvalidOperationException("the node that runs PD has no client ports (tikv.grpc.enabled)");
+        _client ?? throw new InvalidOperationException("the node that runs PD has no client for backups");
 
     public static Props Props() => Akka.Actor.Props.Create(() => new BackupRunner());
 

@@ -56,7 +56,7 @@ internal interface IBackupClient
 /// <summary>Holds the <see cref="IBackupClient"/> of an actor system.</summary>
 internal sealed class BackupClientExtension : IExtension
 {
-    /// <summary>Set before the node starts. Null if the node has no client ports.</summary>
+    /// <summary>Set before the node starts. Null in an actor system that only has the actors.</summary>
     public IBackupClient? Client { get; set; }
 
     public static BackupClientExtension Get(ActorSystem system) =>

@@ -14,8 +14,8 @@ namespace TiKvActors.Actors.Workarounds;
 /// An adapter for Akka.Remote's TCP transport that closes incoming connections when file descriptors are short
 /// (<see cref="FileDescriptors"/>). Akka has no such limit, and tells adapters of a connection only later, on another
 /// thread. So this one reaches the listening channel by reflection, and checks each connection before the next is
-/// accepted. As the only adapter that gets the transport itself, it also installs <see cref="GuardedTransport"/>. It can
-/// be removed with that, when Akka.Remote can refuse a connection as it accepts it.
+/// accepted. As the only adapter that gets the transport itself, it also installs <see cref="GuardedTransport"/>. It
+/// can be removed with that, when Akka.Remote can refuse a connection as it accepts it.
 /// </summary>
 internal sealed class NodeConnectionLimit : ITransportAdapterProvider
 {

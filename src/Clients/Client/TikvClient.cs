@@ -36,6 +36,7 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     public const string TelemetryName = "TiKvActors.Client";
 
     private readonly Lock _lock = new();
+    private readonly ICallCarrier? _ownCarrier;
     private Task? _closed;
 
     /// <summary>Creates a client without connecting it.</summary>
@@ -58,7 +59,9 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
 
     internal TikvClient(TikvClientOptions options, Func<TikvClientOptions, ITransport> startTransport)
     {
-        Connection = new ClusterConnection(options.Copy(), startTransport);
+        options = options.Copy();
+        _ownCarrier = options.Carrier is null ? options.CreateCarrier?.Invoke(options, this) : null;
+        Connection = new ClusterConnection(options with { Carrier = options.Carrier ?? _ownCarrier }, startTransport);
         TxnContext = new TxnContext(Connection);
         Raw = new RawClient(Connection);
         Transactions = new TransactionClient(TxnContext);
@@ -157,5 +160,7 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     {
         await TxnContext.CloseAsync().ConfigureAwait(false);
         await Connection.DisposeAsync().ConfigureAwait(false);
+        if (_ownCarrier is not null)
+            await _ownCarrier.DisposeAsync().ConfigureAwait(false);
     }
 }

@@ -65,7 +65,7 @@ internal sealed class TestSandbox : IClientRedirect, IHostedLifecycleService, ID
             TranslateAddress = null,
             TestClock = _clock,
         };
-        var client = NodeTransport.CreateClient(redirected, _portSettings, () => FindPorts(preparation.Value));
+        var client = NodeTransport.CreateClient(redirected, _portSettings, () => FindNode(preparation.Value));
         _clients[client] = preparation;
         return client;
     }
@@ -167,11 +167,11 @@ internal sealed class TestSandbox : IClientRedirect, IHostedLifecycleService, ID
     }
 
     /// <returns>Null while the client must wait.</returns>
-    private ClientPorts? FindPorts(Task preparation)
+    private TikvNode? FindNode(Task preparation)
     {
         if (preparation.Exception?.InnerException is { } cause)
             throw new ConnectionFailedException($"the test's database is unavailable: {cause.Message}", cause);
-        return preparation.IsCompletedSuccessfully ? Node.Node.Ports : null;
+        return preparation.IsCompletedSuccessfully ? Node.Node : null;
     }
 
     private async Task PrepareAsync(string? keyspace)
@@ -179,7 +179,7 @@ internal sealed class TestSandbox : IClientRedirect, IHostedLifecycleService, ID
         await Node.ReadyAsync().ConfigureAwait(false);
         if (keyspace is null)
             return;
-        await using var client = NodeTransport.CreateClient(new(), _portSettings, () => Node.Node.Ports);
+        await using var client = NodeTransport.CreateClient(new(), _portSettings, () => Node.Node);
         try
         {
             await client.Admin.Keyspaces.CreateAsync(keyspace).ConfigureAwait(false);

@@ -5,24 +5,12 @@ using Akka.Event;
 using Grpc.Core;
 using Microsoft.AspNetCore.Routing;
 using TiKvActors.Actors.Network;
-using TiKvActors.Actors.Nodes;
-using TiKvActors.Client;
-using TiKvActors.Node.Access;
-using TiKvActors.Node.Grpc.Admission;
 using TiKvActors.Node.Grpc.Services;
 using TiKvActors.Node.Http;
 using TiKvActors.Node.Http.Pd;
 using TiKvActors.Node.Web;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.ImportSstpb;
-using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Protocol.MetaStoragepb;
-using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Protocol.ResourceManagerpb;
-using ChangeData = TiKvActors.Protocol.Cdcpb.ChangeData;
-using Etcdserverpb = TiKvActors.Protocol.Etcdserverpb;
-using TikvRpc = TiKvActors.Protocol.Tikvpb.Tikv;
 
 namespace TiKvActors.Node.Grpc;
 
@@ -33,8 +21,6 @@ namespace TiKvActors.Node.Grpc;
 /// </summary>
 internal sealed class ClientPorts : IAsyncDisposable
 {
-    private const string ClosedReason = "the node is starting";
-
     /// <summary>How long a new node waits for PD, and for its calls to itself, before it serves.</summary>
     private static readonly TimeSpan _startTimeout = TimeSpan.FromSeconds(10);
 
@@ -50,40 +36,21 @@ internal sealed class ClientPorts : IAsyncDisposable
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(50);
 
     private readonly CancellationTokenSource _closing = new();
-    private readonly LeaderRedirectTracker _redirections = new(TimeProvider.System);
     private readonly Lock _gate = new();
     private readonly List<GrpcServer> _otherServers = [];
     private readonly Func<ActorSystem> _system;
     private readonly ClientPortSettings _settings;
-    private readonly StoreCallLimits _rules;
-    private readonly PortAdmission _admission;
-    private readonly NodeAccessControl _access;
-
-    /// <summary>The client for chunks of backups and restores.</summary>
-    private readonly Lazy<TikvClient> _client;
+    private readonly ClientServices _services;
     private GrpcServer? _store;
     private PrivateSocket? _socket;
     private Task _registration = Task.CompletedTask;
     private Task? _closed;
 
-    private ClientPorts(
-        Func<ActorSystem> system,
-        ClientPortSettings settings,
-        NodeAccessControl access,
-        Func<TikvClient> createClient
-    )
+    private ClientPorts(ClientServices services, ClientPortSettings settings)
     {
-        _system = system;
+        _system = () => services.Actors.System;
+        _services = services;
         _settings = settings;
-        _access = access;
-        _admission = new PortAdmission(
-            settings.ReceivingBytes,
-            Tikv.Get(system()).MaxRequestsBytes,
-            access,
-            TimeProvider.System
-        );
-        _client = new Lazy<TikvClient>(createClient);
-        _rules = new StoreCallLimits(settings.MaxResponseBytes, _redirections);
     }
 
     /// <summary>Completes when TiKV's clients are served. It never fails.</summary>
@@ -101,29 +68,12 @@ internal sealed class ClientPorts : IAsyncDisposable
     /// <summary>The addresses at which clients on other machines reach the ports.</summary>
     public ClientAddresses Advertised => _settings.Advertised;
 
-    /// <summary>The node's certificates; null without TLS.</summary>
-    internal TlsFiles? Tls => _settings.Common.Tls;
-
-    /// <summary>The direct path to the store for clients in this process; null on a node without a store.</summary>
-    internal InProcessKvService? LocalStore { get; private set; }
-
-    /// <summary>The direct path to PD, wherever it runs, for clients in this process.</summary>
-    internal ActorBridge? Actors { get; private set; }
-
-    /// <param name="system">
-    /// Returns the node's actor system, which runs <see cref="Tikv"/>. It may return another one at each call.
-    /// </param>
     /// <returns>The node, once its ports are open.</returns>
     /// <exception cref="Akka.Configuration.ConfigurationException">The host or port doesn't exist.</exception>
     /// <exception cref="IOException">A port or the certificates cannot be used.</exception>
-    public static async Task<ClientPorts> StartAsync(
-        Func<ActorSystem> system,
-        ClientPortSettings settings,
-        NodeAccessControl access,
-        Func<TikvClient> createClient
-    )
+    public static async Task<ClientPorts> StartAsync(ClientServices services, ClientPortSettings settings)
     {
-        var node = new ClientPorts(system, settings, access, createClient);
+        var node = new ClientPorts(services, settings);
         try
         {
             await node.OpenPortsAsync().ConfigureAwait(false);
@@ -157,7 +107,7 @@ internal sealed class ClientPorts : IAsyncDisposable
         // A certificate names the host that clients use, which may not be the one on which the port listens.
         string[] own = [];
         if (actors.Node.KeepsData)
-            own = Tls is null ? [PdAddress] : [Advertised.Pd, PdAddress];
+            own = _settings.Common.Tls is null ? [PdAddress] : [Advertised.Pd, PdAddress];
         var waiting = Stopwatch.StartNew();
         while (true)
         {
@@ -185,34 +135,21 @@ internal sealed class ClientPorts : IAsyncDisposable
 
     private async Task OpenPortsAsync()
     {
-        var actors = new ActorBridge(_system) { ClosedReason = ClosedReason };
-        Actors = actors;
+        var actors = _services.Actors;
         var hasStore = actors.Node.Settings.StoreEnabled;
         var isServer = actors.Node.KeepsData;
-        var worker = new BackupWorkerService(actors, _client, new BackupAccessAudit(_access.Audit));
-        var backups = new GrpcService(BackupWorker.Descriptor, binder => BackupWorker.BindService(binder, worker));
         if (isServer)
             PrivateSocket.Clear(actors.Node.Settings.DataDirectory);
         if (_settings.IsPrivate)
             _socket = PrivateSocket.Create(actors.Node.Settings.DataDirectory);
         if (hasStore)
-        {
             StoreAddress = _settings.StoreAddress;
-            LocalStore = new InProcessKvService(
-                actors,
-                _rules,
-                _access,
-                Advertised.Store,
-                _settings.Common.MaxReceiveBytes
-            );
-        }
-
         if (hasStore && !_settings.IsPrivate)
         {
             _store = await ListenAsync(
                     _settings.StorePort,
                     "tikv.grpc.port",
-                    [.. StoreServices(actors, _access), backups],
+                    [.. _services.OfStore(actors, _services.Settings.Access), _services.OfBackups],
                     _ => Task.FromResult(actors is { ClosedReason: null, Node.HealthFeedback: not null }),
                     endpoints: null
                 )
@@ -231,12 +168,11 @@ internal sealed class ClientPorts : IAsyncDisposable
         }
 
         var members = new PdMembers(actors);
-        var administration = new AdministrationService(actors);
         GrpcService[] services =
         [
-            new(Administration.Descriptor, binder => Administration.BindService(binder, administration)),
-            .. isServer ? PdServices(actors).Append(backups) : [],
-            .. hasStore && _settings.IsPrivate ? StoreServices(actors, _access) : [],
+            _services.OfAdministration,
+            .. isServer ? ClientServices.OfPd(actors).Append(_services.OfBackups) : [],
+            .. hasStore && _settings.IsPrivate ? _services.OfStore(actors, _services.Settings.Access) : [],
         ];
         var pd = await ListenAsync(
                 _settings.PdPort,
@@ -250,52 +186,6 @@ internal sealed class ClientPorts : IAsyncDisposable
         PdAddress = _settings.IsPrivate ? _settings.PdAddress : AddressOf(pd);
         _registration = isServer ? RegisterAsync() : Task.CompletedTask;
         Serving = ServeAsync(actors, hasStore, isServer);
-    }
-
-    private GrpcService[] StoreServices(ActorBridge actors, NodeAccessControl? access)
-    {
-        var service = new KvService(actors, _rules, access);
-        return
-        [
-            new GrpcService(TikvRpc.Descriptor, binder => TikvRpc.BindService(binder, service)),
-            new GrpcService(Protocol.Bulk.Descriptor, binder =>
-                Protocol.Bulk.BindService(binder, new BulkService(service))
-            ),
-            new GrpcService(ImportSST.Descriptor, binder =>
-                ImportSST.BindService(binder, new ImportService(actors, service))
-            ),
-            new GrpcService(ChangeData.Descriptor, binder =>
-                ChangeData.BindService(binder, new ChangeDataService(actors))
-            ),
-        ];
-    }
-
-    private static GrpcService[] PdServices(ActorBridge actors)
-    {
-        var members = new PdMembers(actors);
-        var pd = new PdService(actors, members);
-        var keyspaces = new KeyspaceService(actors);
-        var storage = new MetaStorageService(members);
-        var etcd = new EtcdForwarder(actors);
-        var cluster = new EtcdClusterService(members);
-        var kv = new EtcdKvService(etcd, new EtcdSafePointHandler(actors));
-        return
-        [
-            new(PD.Descriptor, binder => PD.BindService(binder, pd)),
-            new(Keyspace.Descriptor, binder => Keyspace.BindService(binder, keyspaces)),
-            new(MetaStorage.Descriptor, binder => MetaStorage.BindService(binder, storage)),
-            new(Etcdserverpb.Cluster.Descriptor, binder => Etcdserverpb.Cluster.BindService(binder, cluster)),
-            new(Etcdserverpb.KV.Descriptor, binder => Etcdserverpb.KV.BindService(binder, kv)),
-            new(Etcdserverpb.Lease.Descriptor, binder =>
-                Etcdserverpb.Lease.BindService(binder, new EtcdLeaseService(etcd))
-            ),
-            new(Etcdserverpb.Watch.Descriptor, binder =>
-                Etcdserverpb.Watch.BindService(binder, new EtcdWatchService(etcd))
-            ),
-            new(ResourceManager.Descriptor, binder =>
-                ResourceManager.BindService(binder, new ResourceManagerService())
-            ),
-        ];
     }
 
     private async Task ServeAsync(ActorBridge actors, bool hasStore, bool isServer)
@@ -319,7 +209,11 @@ internal sealed class ClientPorts : IAsyncDisposable
             await _registration.WaitAsync(_closing.Token).ConfigureAwait(false);
             var mode = own.Node.Engines?.Ident?.ApiVersion ?? APIVersion.V2;
             await WarmUp
-                .OnceAsync([.. hasStore ? StoreServices(own, access: null) : [], .. PdServices(own)], mode, Report)
+                .OnceAsync(
+                    [.. hasStore ? _services.OfStore(own, access: null) : [], .. ClientServices.OfPd(own)],
+                    mode,
+                    Report
+                )
                 .WaitAsync(_closing.Token)
                 .ConfigureAwait(false);
         }
@@ -352,19 +246,14 @@ internal sealed class ClientPorts : IAsyncDisposable
         await Task.WhenAll(_otherServers.Select(s => s.DisposeAsync().AsTask()).Append(CloseStoreAsync()))
             .ConfigureAwait(false);
         await Task.WhenAll(_registration, Serving).ConfigureAwait(false);
-        _admission.Dispose();
         _socket?.Dispose();
-        if (_client.IsValueCreated)
-            await _client.Value.DisposeAsync().ConfigureAwait(false);
     }
 
     private async Task CloseStoreAsync()
     {
         if (_store is null)
             return;
-        // If the whole cluster stops, there are no new leaders to tell clients of.
-        if (Tikv.Get(_system()).TransfersLeaders)
-            await _redirections.EndAsync().ConfigureAwait(false);
+        await _services.RedirectClientsAsync().ConfigureAwait(false);
         await _store.DisposeAsync().ConfigureAwait(false);
     }
 
@@ -376,11 +265,10 @@ internal sealed class ClientPorts : IAsyncDisposable
         Action<IEndpointRouteBuilder>? endpoints
     ) =>
         GrpcServer.StartAsync(
-            _settings.Common with
+            _services.Settings with
             {
                 Host = SocketPath ?? _settings.Common.Host,
                 Port = port,
-                Admission = _admission,
             },
             services,
             isServing,

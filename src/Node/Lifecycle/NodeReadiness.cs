@@ -47,8 +47,10 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
     public bool IsReady => IsUsable && Degradation is null;
 
     /// <summary>True if the node can be used, although it may be degraded.</summary>
-    public bool IsUsable =>
-        StorageOpen && MemberUp && PdKnown && Accepted && Outages.Count == 0 && CatchingUp.Length == 0;
+    public bool IsUsable => Serves && CatchingUp.Length == 0;
+
+    /// <summary>True if the node's clients can use the cluster, although its replicas may be behind.</summary>
+    public bool Serves => StorageOpen && MemberUp && PdKnown && Accepted && Outages.Count == 0;
 
     /// <summary>Describes what is missing; empty if the node is ready.</summary>
     public string Missing =>

@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using Grpc.Core;
+using TiKvActors.ActorProtocol.Calls;
 using TiKvActors.Client;
 using TiKvActors.Client.Transport;
 using TiKvActors.Node.Grpc;
@@ -11,14 +12,15 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Node.Lifecycle;
 
 /// <summary>
-/// The transport of a client in a node's process. Requests for the node's own store and for timestamps are actor
-/// messages; all others go by gRPC. The client may be older than the node, so its only endpoint is a placeholder for a
-/// PD port that the node finds. Thread-safe.
+/// The transport of a client in a node's process. Requests for the node's own store and for timestamps go to its actors
+/// directly. All others go by gRPC, or as messages of the node's actor system if the node has no gRPC ports or the
+/// client asks for that. The client may be older than the node, so its only endpoint is a placeholder for a PD port
+/// that the node finds. Thread-safe.
 /// </summary>
-/// <param name="ports">Returns the node's ports; null until they are open.</param>
+/// <param name="node">Returns the node; null while it is starting.</param>
 internal sealed class NodeTransport(
     TikvClientOptions options,
-    Func<ClientPorts?> ports,
+    Func<TikvNode?> node,
     Func<CancellationToken, Task>? waitForStartup
 ) : ITransport
 {
@@ -43,22 +45,21 @@ internal sealed class NodeTransport(
     public static TikvClient CreateClient(
         TikvClientOptions options,
         ClientPortSettings settings,
-        Func<ClientPorts?> ports,
+        Func<TikvNode?> node,
         Func<CancellationToken, Task>? waitForStartup = null
     )
     {
-        var ofNode = new TikvTlsOptions
-        {
-            ForHandshake = () => ports()?.Tls?.ForClientHandshake() ?? throw Unavailable("the node is still starting"),
-        };
+        var ofNode = new TikvTlsOptions { ForHandshake = () => node()?.Tls?.ForClientHandshake() ?? throw Starting() };
+        var usesActors = !settings.Enabled || options.CreateCarrier is not null;
         return new(
             options with
             {
                 Endpoints = Placeholder,
                 Tls = options.Tls ?? (settings.Tls is null ? null : ofNode),
-                FindSocket = () => (ports() ?? throw Unavailable("the node is still starting")).SocketPath,
+                FindSocket = () => (node()?.Ports ?? throw Starting()).SocketPath,
+                Carrier = usesActors ? new ActorConnector(() => node()?.System ?? throw Starting()) : null,
             },
-            given => new NodeTransport(given, ports, waitForStartup)
+            given => new NodeTransport(given, node, waitForStartup)
         );
     }
 
@@ -71,8 +72,8 @@ internal sealed class NodeTransport(
         RequestSendState delivery,
         AttemptCancellation attempt
     ) =>
-        !_closed.IsCancellationRequested && ports()?.LocalStore is { } store && store.Address == address
-            ? SendLocallyAsync(store, request, delivery, attempt)
+        !_closed.IsCancellationRequested && node()?.Services?.LocalStore is { } store && store.IsAt(address)
+            ? SendLocallyAsync(store, address, request, delivery, attempt)
             : _network.SendAsync(address, request, delivery, attempt);
 
     public async Task<IMessage> AskAsync(
@@ -107,7 +108,7 @@ internal sealed class NodeTransport(
 
     private async Task<TsoResponse> AskForTimestampsAsync(TsoRequest request, CancellationToken cancellation)
     {
-        var actors = ports()?.Actors ?? throw Unavailable("the node is still starting");
+        var actors = node()?.Services?.Actors ?? throw Starting();
         using var end = CancellationTokenSource.CreateLinkedTokenSource(cancellation, _closed.Token);
         try
         {
@@ -124,6 +125,7 @@ internal sealed class NodeTransport(
 
     private async Task<IRegionResponse> SendLocallyAsync(
         InProcessKvService store,
+        string address,
         IRegionRequest request,
         RequestSendState delivery,
         AttemptCancellation attempt
@@ -133,7 +135,7 @@ internal sealed class NodeTransport(
         if (!_pending.TryEnter())
         {
             var reason = $"{options.MaxPendingRequests} requests are already waiting for this store";
-            throw new NodeUnreachableException(store.Address, reason, isBusy: true);
+            throw new NodeUnreachableException(address, reason, isBusy: true);
         }
 
         try
@@ -142,11 +144,11 @@ internal sealed class NodeTransport(
         }
         catch (OperationCanceledException) when (_closed.IsCancellationRequested)
         {
-            throw new NodeUnreachableException(store.Address, "the client was closed");
+            throw new NodeUnreachableException(address, "the client was closed");
         }
         catch (RpcException e)
         {
-            throw Unreachable(store.Address, e);
+            throw Unreachable(address, e);
         }
         finally
         {
@@ -159,8 +161,11 @@ internal sealed class NodeTransport(
     /// </summary>
     private async Task<string> FindPdAsync(AttemptCancellation attempt)
     {
-        var node = ports() ?? throw Unavailable("the node is still starting");
-        List<string> all = [.. await node.FindPdAsync(attempt.Timeout, attempt.Token).ConfigureAwait(false)];
+        // Every node passes actor messages on to PD.
+        if (options.Carrier is not null)
+            return node()?.Services?.Actors.Node.Address ?? throw Starting();
+        var ports = node()?.Ports ?? throw Starting();
+        List<string> all = [.. await ports.FindPdAsync(attempt.Timeout, attempt.Token).ConfigureAwait(false)];
         return all.Count > 0
             ? all[(all.IndexOf(_failedPd ?? "") + 1) % all.Count]
             : throw Unavailable(
@@ -170,6 +175,8 @@ internal sealed class NodeTransport(
 
     private static NodeUnreachableException Unreachable(string address, RpcException refusal) =>
         new(address, refusal.Status.Detail) { Status = refusal.StatusCode, WasConnected = true };
+
+    private static NodeUnreachableException Starting() => Unavailable("the node is still starting");
 
     private static NodeUnreachableException Unavailable(string reason) =>
         new(Placeholder, reason) { Status = StatusCode.Unavailable };

@@ -2,11 +2,13 @@ using Akka;
 using Akka.Actor;
 using Akka.Actor.Setup;
 using Akka.Configuration;
+using TiKvActors.ActorProtocol.Calls;
 using TiKvActors.Actors.Backups;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Client;
 using TiKvActors.Cluster.Membership;
 using TiKvActors.Node.Access;
+using TiKvActors.Node.ActorCalls;
 using TiKvActors.Node.Grpc;
 using TiKvActors.Node.Sessions;
 using TiKvActors.Node.Watches;
@@ -44,6 +46,7 @@ internal sealed class TikvNode : IAsyncDisposable
     private readonly ActorSystemFactory? _factory;
 
     private volatile ActorSystem _system;
+    private volatile ClientServices? _services;
     private volatile ClientPorts? _ports;
     private bool _transfersLeaders = true;
 
@@ -67,6 +70,9 @@ internal sealed class TikvNode : IAsyncDisposable
 
     /// <summary>The current actor system.</summary>
     public ActorSystem System => _system;
+
+    /// <summary>Null until the node has locked its directory.</summary>
+    public ClientServices? Services => _services;
 
     /// <summary>The client ports; null if <c>tikv.grpc.enabled</c> is off.</summary>
     public ClientPorts? Ports => _ports;
@@ -138,9 +144,10 @@ internal sealed class TikvNode : IAsyncDisposable
             if (actors.KeepsData)
                 await actors.Started.ConfigureAwait(false);
 
-            // Step 3: start fetching the users' permissions. They are cached in the directory, so a second process
-            // that was started on it by mistake must not get here.
-            StartAccessControl();
+            // Step 3: start fetching the users' permissions, and accept clients' actor messages. The permissions are
+            // cached in the directory, so a second process that was started on it by mistake must not get here.
+            _services = new ClientServices(() => _system, _config.Ports, Access, CreateClient);
+            StartServices();
 
             // Step 4: open the gRPC and HTTP ports of PD and the store. At first they respond with UNAVAILABLE.
             if (_config.Ports.Enabled)
@@ -163,15 +170,12 @@ internal sealed class TikvNode : IAsyncDisposable
     /// </summary>
     private TikvExtension StartActors()
     {
-        if (_config.Ports.Enabled)
-            BackupClientExtension.Get(_system).Client = new NodeBackupClient(CreateClient, () =>
-                Tikv.Get(_system).Address
-            );
+        BackupClientExtension.Get(_system).Client = new NodeBackupClient(CreateClient, () => Tikv.Get(_system).Address);
         // An Akka extension starts at its first Get.
         var actors = Tikv.Get(_system);
 
         // Applications can run transactions and watches by actor messages. The node executes them with its own client.
-        ConnectSessions();
+        SessionsExtension.Get(_system).CreateClient = CreateClient;
         var sessions = SessionSettings.Read(_system.Settings.Config);
         actors.AddActor(WatchEndpoint.Props(CreateClient, sessions.MaxResponseBytes), WatchEndpoint.Name);
 
@@ -186,33 +190,29 @@ internal sealed class TikvNode : IAsyncDisposable
         return actors;
     }
 
-    private void StartAccessControl() =>
+    private void StartServices()
+    {
         Tikv.Get(_system).AddActor(AccessPolicyUpdater.Props(Access), AccessPolicyUpdater.Name);
+        Tikv.Get(_system).AddActor(CallEndpoint.Props(_services!), ActorConnector.EndpointName);
+    }
 
     private async Task OpenPortsAsync()
     {
         // Building the web servers takes most of a second. On the thread pool, that would delay the actors that form
         // the cluster.
         var opening = Task.Factory.StartNew(
-            () => ClientPorts.StartAsync(() => _system, _config.Ports, Access, CreateClient),
+            () => ClientPorts.StartAsync(_services!, _config.Ports),
             CancellationToken.None,
             TaskCreationOptions.LongRunning,
             TaskScheduler.Default
         );
         _ports = await opening.Unwrap().ConfigureAwait(false);
-        ConnectSessions();
     }
-
-    /// <summary>Starts the transaction sessions if needed, and gives them a client once the ports are open.</summary>
-    private void ConnectSessions() =>
-        SessionsExtension.Get(_system).CreateClient = _ports is null ? null : CreateClient;
 
     private TikvClient CreateClient() => CreateClient(keyspace: null);
 
     private TikvClient CreateClient(string? keyspace) =>
-        _config.Ports.Enabled
-            ? NodeTransport.CreateClient(new TikvClientOptions { Keyspace = keyspace }, _config.Ports, () => _ports)
-            : throw new InvalidRequestException("this node has no gRPC client ports (tikv.grpc.enabled)");
+        NodeTransport.CreateClient(new TikvClientOptions { Keyspace = keyspace }, _config.Ports, () => this);
 
     /// <summary>
     /// Waits until the node has joined its cluster, PD has registered its store, its replicas have caught up, and its
@@ -320,7 +320,7 @@ internal sealed class TikvNode : IAsyncDisposable
             return false;
         _system = _factory.Create(reason);
         StartActors();
-        StartAccessControl();
+        StartServices();
         if (_restarted is not null)
             await _restarted().ConfigureAwait(false);
         return true;
@@ -396,5 +396,10 @@ internal sealed class TikvNode : IAsyncDisposable
         return Done.Instance;
     }
 
-    private ValueTask ClosePortsAsync() => _ports?.DisposeAsync() ?? ValueTask.CompletedTask;
+    private async Task ClosePortsAsync()
+    {
+        if (_ports is not null)
+            await _ports.DisposeAsync().ConfigureAwait(false);
+        await _services!.DisposeAsync().ConfigureAwait(false);
+    }
 }

@@ -323,6 +323,8 @@ internal static class Manifests
         ("wN", NextChangesRequest.Descriptor),
         ("wU", UnsubscribeRequest.Descriptor),
         ("wE", SubscriptionEnded.Descriptor),
+        ("aC", ConnectRequest.Descriptor),
+        ("aF", CallFrame.Descriptor),
         ("jRA", RaftAdvanced.Descriptor),
         ("jRT", RaftTruncated.Descriptor),
         ("dCI", ClusterIdentityDecided.Descriptor),

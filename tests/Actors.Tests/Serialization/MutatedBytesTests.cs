@@ -19,10 +19,7 @@ public sealed class MutatedBytesTests : IAsyncDisposable
     // The worst case is a message that consists of empty messages: a few bytes are enough for each object.
     private const int AllocatedPerByte = 512;
 
-    private readonly ActorSystem _system = ActorSystem.Create(
-        "mutations",
-        RemotingDefaults.Reference()
-    );
+    private readonly ActorSystem _system = ActorSystem.Create("mutations", RemotingDefaults.Reference());
 
     public async ValueTask DisposeAsync() => await _system.Terminate();
 

@@ -11,10 +11,7 @@ namespace TiKvActors.Actors.Tests.Serialization;
 
 public sealed class ProtocolSerializerTests : IAsyncDisposable
 {
-    private readonly ActorSystem _system = ActorSystem.Create(
-        "serialization",
-        RemotingDefaults.Reference()
-    );
+    private readonly ActorSystem _system = ActorSystem.Create("serialization", RemotingDefaults.Reference());
 
     public async ValueTask DisposeAsync() => await _system.Terminate();
 

@@ -7,7 +7,9 @@ using Akka.Remote.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using TiKvActors.Client;
+using TiKvActors.Host.Certificates;
 using TiKvActors.Hosting.Sharding;
+using TiKvActors.Hosting.Tests.ActorMessages;
 
 namespace TiKvActors.Hosting.Tests.Applications;
 
@@ -23,6 +25,53 @@ public sealed class EmbeddedTlsTests : IDisposable
     {
         _application.Dispose();
         _files.Dispose();
+    }
+
+    [Fact]
+    public async Task Client_that_sends_actor_messages_needs_a_node_certificate_and_spares_the_application()
+    {
+        using var host = _application.Build(services =>
+            services.AddTikvNode(node =>
+            {
+                _application.Place(node);
+                node.Settings = TlsOfNode("node", "127.0.0.1");
+            })
+        );
+        await host.StartAsync();
+        await host.Services.GetRequiredService<TikvService>().ReadyAsync();
+        await using var clients = new TestClients();
+        var system = clients.StartSystem();
+
+        await TransportTests.UseEverythingAsync(Connect(Issue(_authority, "shop", "127.0.0.1")));
+
+        var folder = new CertificateDirectory(_files.File("users"));
+        folder.CreateCa(TimeSpan.FromDays(1));
+        folder.Issue("user", [], TimeSpan.FromDays(1));
+        var user = new TikvTlsOptions
+        {
+            CertificateFile = folder.CertificateFile("user"),
+            KeyFile = folder.KeyFile("user"),
+        };
+        await AssertRefusedAsync(user, "users connect by gRPC");
+        await AssertRefusedAsync(new TikvTlsOptions(), "the client has no certificate");
+        await AssertRefusedAsync(Issue(_authority, "elsewhere", "example.org"), "is not for its host 127.0.0.1");
+        await AssertRefusedAsync(Issue(CertificateAuthority.Create("Other"), "other", "127.0.0.1"), "no response");
+        var distrustful = Issue(_authority, "wary", "127.0.0.1") with
+        {
+            CaFile = folder.CertificateFile(CertificateDirectory.Ca),
+        };
+        await AssertRefusedAsync(distrustful, "the node is refused, because its certificate");
+        Assert.False(system.WhenTerminated.IsCompleted);
+        await host.StopAsync();
+
+        TikvClient Connect(TikvTlsOptions tls) =>
+            clients.ByActors($"127.0.0.1:{Ports.Node + _application.PortOffset}", system, new() { Tls = tls });
+
+        async Task AssertRefusedAsync(TikvTlsOptions tls, string reason)
+        {
+            var error = await Assert.ThrowsAsync<ConnectionFailedException>(() => Connect(tls).GetApiVersionAsync());
+            Assert.True(error.Message.Contains(reason, StringComparison.Ordinal), error.Message);
+        }
     }
 
     /// <summary>The client ports listen on 127.0.0.1 in both cases, and the certificate names only the host.</summary>

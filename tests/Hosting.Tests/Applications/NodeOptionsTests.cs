@@ -50,7 +50,6 @@ public sealed class NodeOptionsTests : IDisposable
     )]
     [InlineData("DataDirectory=d;ServesClients=false", "unknown setting Tikv:ServesClients")]
     [InlineData("DataDirectory=d;Settings=tikv {", "is never closed")]
-    [InlineData("DataDirectory=d;Settings=tikv.grpc.enabled = off", "tikv.grpc.enabled must be on")]
     public async Task Host_does_not_start_with_an_invalid_option(string settings, string named)
     {
         await RefusedAsync(named, services => services.AddTikvNode(Section(settings)));

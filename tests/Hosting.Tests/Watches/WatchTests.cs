@@ -1,25 +1,37 @@
 using Akka.Actor;
 using Akka.Streams;
 using Akka.Streams.Dsl;
-using Grpc.Core;
-using Grpc.Net.Client;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Backup;
 using TiKvActors.Client;
+using TiKvActors.Hosting.Tests.ActorMessages;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Cdcpb;
 using TiKvActors.Protocol.Kvrpcpb;
 using KeyRange = TiKvActors.Client.KeyRange;
 
 namespace TiKvActors.Hosting.Tests.Watches;
 
 [Collection<SharedPlayground>]
-public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
+public sealed class GrpcWatchTests(SharedPlayground cluster) : WatchTests(cluster, Transport.Grpc);
+
+[Trait("Tier", "Full")]
+[Collection<SharedPlayground>]
+public sealed class ActorMessageWatchTests(SharedPlayground cluster) : WatchTests(cluster, Transport.ApplicationSystem);
+
+public abstract class WatchTests(SharedPlayground cluster, Transport transport) : RowTestBase, IAsyncDisposable
 {
+    private readonly TestClients _clients = new();
+
+    public async ValueTask DisposeAsync()
+    {
+        await _clients.DisposeAsync();
+        GC.SuppressFinalize(this);
+    }
+
     [Fact]
     public async Task Watch_delivers_the_current_values_and_then_the_changes_of_its_range()
     {
-        var (_, client) = await cluster.CreateKeyspaceAsync();
+        var (_, client) = await _clients.CreateKeyspaceAsync(cluster, transport);
         var large = new string('x', 1000);
         await CommitAsync(client, ("a", "0"), ("k1", large));
         await using var watch = await TestWatch.BeginAsync(
@@ -45,7 +57,7 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
     [Fact]
     public async Task Ordered_watch_has_whole_transactions_across_splits_and_resumes_after_any_of_them()
     {
-        var (_, client) = await cluster.CreateKeyspaceAsync();
+        var (_, client) = await _clients.CreateKeyspaceAsync(cluster, transport);
         await using var watch = await TestWatch.BeginAsync(client, new() { Ordered = true });
         await using var immediate = await TestWatch.BeginAsync(client);
 
@@ -73,7 +85,7 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
     [Fact]
     public async Task Watcher_that_stands_still_holds_up_neither_writers_nor_other_watchers_and_misses_nothing()
     {
-        var (_, client) = await cluster.CreateKeyspaceAsync();
+        var (_, client) = await _clients.CreateKeyspaceAsync(cluster, transport);
         var value = new string('x', 1 << 19);
         await using var slow = await TestWatch.BeginAsync(client);
         await using var quick = await TestWatch.BeginAsync(client, new() { KeysOnly = true });
@@ -117,7 +129,7 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
     [Fact]
     public async Task Bulk_load_and_flashback_appear_as_transactions()
     {
-        var (_, client) = await cluster.CreateKeyspaceAsync();
+        var (_, client) = await _clients.CreateKeyspaceAsync(cluster, transport);
         await using var watch = await TestWatch.BeginAsync(client, new() { Ordered = true, MaxBufferBytes = 60_000 });
         var empty = await client.Admin.GetTimestampAsync();
 
@@ -136,7 +148,7 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
     {
         // A leader transfer would cause a reset, too.
         await cluster.RunAsync(0, "ctl", "scheduler", "pause", "balance-leader", "120");
-        var (_, client) = await cluster.CreateKeyspaceAsync();
+        var (_, client) = await _clients.CreateKeyspaceAsync(cluster, transport);
         await client.Admin.Regions.SplitAsync(["a", "z"], KeyKind.Raw);
         await using var watch = await TestWatch.BeginAsync(client, new() { Raw = true }, new KeyRange("b", "f"));
 
@@ -158,7 +170,7 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
     [Fact]
     public async Task Watch_names_the_transaction_that_it_waits_for_and_outlasts_a_dead_client()
     {
-        var (name, client) = await cluster.CreateKeyspaceAsync();
+        var (name, client) = await _clients.CreateKeyspaceAsync(cluster, transport);
         await using var watch = await TestWatch.BeginAsync(client, new() { Ordered = true });
         var held = await KeyInAsync(client, name, "held");
 
@@ -175,7 +187,7 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
     [Fact]
     public async Task Source_and_command_deliver_the_changes_after_a_cursor()
     {
-        var (name, client) = await cluster.CreateKeyspaceAsync();
+        var (name, client) = await _clients.CreateKeyspaceAsync(cluster, transport);
         var start = await client.Admin.GetTimestampAsync();
         await CommitAsync(client, ("k\t1", "a"));
         await CommitAsync(client, ("k\t1", null));
@@ -201,7 +213,7 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
     [Fact]
     public async Task Command_with_a_limit_prints_a_cursor_that_is_ahead_of_the_given_one()
     {
-        var (name, client) = await cluster.CreateKeyspaceAsync();
+        var (name, client) = await _clients.CreateKeyspaceAsync(cluster, transport);
         var start = await client.Admin.GetTimestampAsync();
         await CommitAsync(client, ("a", "1"));
 
@@ -238,73 +250,4 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
     [InlineData(1, "--from 5.0.77", "from cluster 77")]
     public async Task Command_refuses_what_it_cannot_watch(int exitCode, string arguments, string reason) =>
         Assert.Contains(reason, (await cluster.RunAsync(exitCode, ["watch", .. arguments.Split(' ')])).Error);
-
-    [Fact]
-    public async Task Store_serves_a_client_that_knows_only_the_fields_of_TiKV()
-    {
-        var (name, client) = await cluster.CreateKeyspaceAsync();
-        await client.Admin.Regions.SplitAsync(["a", "z"], KeyKind.Transactional);
-        await CommitAsync(client, ("k", "v"));
-        var start = Protocol.Keys.RegionKeys.FromTxnKey(await KeyInAsync(client, name, "a"));
-        var events = await Eventually.NotNullAsync(() => SubscribeAsync(client, start), "the leader serves the region");
-
-        Assert.Equal(
-            ["Committed v", "Initialized "],
-            events.SelectMany(e => e.Entries?.Entries_ ?? []).Select(r => $"{r.Type} {r.Value.ToStringUtf8()}")
-        );
-        Assert.Equal(
-            ["duplicateRequest", "epochNotMatch", "regionNotFound"],
-            events.Where(e => e.Error is not null).Select(e => $"{e.Error}".Split('"')[1])
-        );
-    }
-
-    /// <summary>Subscribes to a region, sends three wrong requests, and waits for all answers.</summary>
-    /// <returns>Null if PD has moved the leader or a replica meanwhile, as it often does after a split.</returns>
-    private static async Task<List<Event>?> SubscribeAsync(TikvClient client, Google.Protobuf.ByteString start)
-    {
-        var regions = await client.Admin.Regions.ListAsync();
-        if (regions.FirstOrDefault(r => r.Region.StartKey == start) is not { Leader: not null } found)
-            return null;
-        var region = found.Region;
-        var leader = found.Leader!;
-        using var channel = GrpcChannel.ForAddress(
-            $"http://{(await client.Admin.Stores.ListAsync()).Single(s => s.Id == leader.StoreId).Address}"
-        );
-        using var call = new ChangeData.ChangeDataClient(channel).EventFeedV2(
-            new Metadata { { "features", "stream-multiplexing" } },
-            DateTime.UtcNow.AddMinutes(1)
-        );
-        var request = new ChangeDataRequest
-        {
-            Header = new() { TicdcVersion = "8.5.0" },
-            RegionId = region.Id,
-            RegionEpoch = region.RegionEpoch,
-        };
-        request.CheckpointTs = region.GcSafePoint;
-
-        foreach (
-            var sent in new[]
-            {
-                request,
-                request,
-                new(request) { RequestId = 1, RegionEpoch = new() },
-                new() { RegionId = 1 << 30 },
-            }
-        )
-            await call.RequestStream.WriteAsync(sent);
-        var events = new List<Event>();
-        var isResolved = false;
-        while ((!isResolved || events.Count(e => e.Error is not null) < 3) && await call.ResponseStream.MoveNext())
-        {
-            events.AddRange(call.ResponseStream.Current.Events);
-            if (events.Exists(e => e.RegionId == region.Id && e.Error is { } error && HasMoved(e.RequestId, error)))
-                return null;
-            isResolved |= call.ResponseStream.Current.ResolvedTs?.Regions.Single() == region.Id;
-        }
-
-        return events;
-
-        static bool HasMoved(ulong requestId, Error error) =>
-            error.DuplicateRequest is null && (requestId == 0 || error.EpochNotMatch is null);
-    }
 }

@@ -27,6 +27,7 @@ public sealed partial class CodeBlockTests
         ("(endpoint)", "(\"127.0.0.1:2379\")"),
         ("= endpoint", "= \"127.0.0.1:2379\""),
         ("Raw(node)", "Raw(\"127.0.0.1:2551\")"),
+        ("(actorPorts,", "(\"n1:2551,n2:2551,n3:2551\","),
         ("remotingPort", "8110"),
         ("_application.Place", "node => node.DataDirectory = \"data\""),
         ("bucket", "\"s3://backups/shop\""),

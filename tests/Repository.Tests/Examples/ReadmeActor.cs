@@ -1,41 +1,32 @@
 using Akka.Actor;
-using TiKvActors.ActorProtocol;
-using TiKvActors.Protocol;
+using TiKvActors.Client;
 
 namespace TiKvActors.Repository.Tests.Examples;
 
-/// <summary>The README's bank transfer by messages, as docs/concepts/transactions.md shows it.</summary>
+/// <summary>The transfer of docs/coding/actor-messages.md.</summary>
 internal static class ReadmeActor
 {
     // begin
-    public sealed class Transfer : ReceiveActor
+    public sealed record Account(string Id, long Balance);
+
+    public sealed record Transfer(string From, string To, long Amount);
+
+    public sealed class Teller : ReceiveActor
     {
-        public Transfer(ActorSelection txn, IActorRef caller)
+        public static readonly TikvTable<Account, string> Accounts = new("account", account => account.Id);
+
+        public Teller(ITikvClient tikv) =>
+            Receive<Transfer>(transfer => tikv.Transactions.RunAsync(txn => MoveAsync(txn, transfer)).PipeTo(Sender));
+
+        private static async Task<bool> MoveAsync(ITransaction txn, Transfer transfer)
         {
-            var requests = new TxnRequests();
-            Receive<ITxnSessionResponse>(response =>
-            {
-                requests.Observe(response);
-                if (response.Error is not null || response is TxnCommitResponse or TxnRollbackResponse)
-                    caller.Tell(response);
-                else if (response is TxnBeginResponse)
-                    txn.Tell(requests.Get("account:ada", "account:grace"), Self);
-                else if (response is TxnGetResponse { Values: [var ada, var grace] })
-                    txn.Tell(
-                        Balance(ada) < 100 ? requests.Rollback() : requests.Put(Add(ada, -100), Add(grace, 100)),
-                        Self
-                    );
-                else if (response is TxnPutResponse)
-                    txn.Tell(requests.Commit(), Self);
-            });
-            txn.Tell(requests.Begin(), Self);
+            if (await Accounts.GetAsync(txn, transfer.From) is not { } payer || payer.Balance < transfer.Amount)
+                return false;
+            await Accounts.PutAsync(txn, payer with { Balance = payer.Balance - transfer.Amount });
+            var payee = await Accounts.GetAsync(txn, transfer.To) ?? new Account(transfer.To, 0);
+            await Accounts.PutAsync(txn, payee with { Balance = payee.Balance + transfer.Amount });
+            return true;
         }
-
-        private static long Balance(TxnValue account) =>
-            account.NotFound ? 0 : BitConverter.ToInt64(account.Value.Span);
-
-        private static (RequestBytes, RequestBytes) Add(TxnValue account, long amount) =>
-            (account.Key, BitConverter.GetBytes(Balance(account) + amount));
     }
     // end
 }

@@ -1,8 +1,11 @@
 using Akka.Actor;
-using Akka.Configuration;
+using Akka.Hosting;
+using Microsoft.Extensions.DependencyInjection;
 using TiKvActors.ActorProtocol;
 using TiKvActors.Client;
+using TiKvActors.Persistence;
 using TiKvActors.Protocol;
+using TiKvActors.Stress;
 
 namespace TiKvActors.Repository.Tests.Examples;
 
@@ -12,6 +15,10 @@ namespace TiKvActors.Repository.Tests.Examples;
 [Collection<SharedPlayground>]
 public class ReadmeTests(SharedPlayground cluster)
 {
+    private const string Remoting = """akka.remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }""";
+
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(1);
+
     [Fact]
     public async Task Keyspace_is_opened_by_its_name_and_by_its_id()
     {
@@ -71,64 +78,51 @@ public class ReadmeTests(SharedPlayground cluster)
     }
 
     [Fact]
-    public async Task README_example_of_a_transaction_by_messages_runs()
+    public async Task Actor_makes_concurrent_transfers_by_actor_messages()
     {
-        await using var tikv = await OpenAccountsAsync();
-        var system = ActorSystem.Create(
-            "bank",
-            ConfigurationFactory
-                .ParseString(
-                    """
-                    akka { actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }
-                    """
+        var builder = Microsoft.Extensions.Hosting.Host.CreateEmptyApplicationBuilder(null);
+        var actorPorts = $"{cluster.ActorAddress},keyspace={(await cluster.CreateKeyspaceAsync()).Name}";
+        // begin
+        builder.Services.AddTikvClient(actorPorts, client => client.UseActorMessages());
+        // end
+        builder.Services.AddAkka("bank", akka =>
+            akka.AddHocon(Remoting, HoconAddMode.Prepend)
+                .WithActorRefProvider(ProviderSelection.Remote.Instance)
+                .WithTikvPersistence()
+                .WithActors(
+                    (system, registry, resolver) =>
+                        registry.Register<ReadmeActor.Teller>(system.ActorOf(resolver.Props<ReadmeActor.Teller>()))
                 )
-                .WithFallback(TikvActorProtocol.Config)
         );
-        try
-        {
-            Assert.IsType<TxnCommitResponse>(await TransferAsync(system));
-            await HasMovedAsync(tikv.Transactions);
-            Assert.IsType<TxnRollbackResponse>(await TransferAsync(system));
-            await HasMovedAsync(tikv.Transactions);
-        }
-        finally
-        {
-            await system.Terminate();
-        }
+        using var host = builder.Build();
+        await host.StartAsync();
+        var transactions = host.Services.GetRequiredService<ITikvClient>().Transactions;
+        var accounts = ReadmeActor.Teller.Accounts;
+        await transactions.RunAsync(txn => accounts.PutAsync(txn, new("ada", 3_000)));
+        var teller = host.Services.GetRequiredService<IRequiredActor<ReadmeActor.Teller>>().ActorRef;
+
+        var moved = await Task.WhenAll(
+            Enumerable
+                .Range(0, 32)
+                .Select(_ => teller.Ask<bool>(new ReadmeActor.Transfer("ada", "grace", 100), _timeout))
+        );
+
+        Assert.Equal(30, moved.Count(isDone => isDone));
+        Assert.Equal([new("ada", 0), new("grace", 3_000)], await accounts.ScanAsync(transactions).ToListAsync());
+        await host.StopAsync();
     }
 
-    private async Task<ITxnSessionResponse> TransferAsync(ActorSystem system)
+    [Fact]
+    public async Task Session_commits_by_plain_messages()
     {
+        using var system = ApplicationSystem.Create();
         var txn = TikvActorProtocol.Get(system).Transactions(cluster.ActorAddress);
-        var end = new TaskCompletionSource<ITxnSessionResponse>();
-        var caller = system.ActorOf(Props.Create(() => new Caller(end)));
-        system.ActorOf(Props.Create(() => new ReadmeActor.Transfer(txn, caller)));
-        var response = await end.Task.WaitAsync(TimeSpan.FromSeconds(60));
-        Assert.Null(response.Error);
-        return response;
-    }
+        var requests = new TxnRequests();
 
-    private async Task<TikvClient> OpenAccountsAsync()
-    {
-        var client = await TikvClient.ConnectAsync(cluster.Endpoint);
-        await client.Transactions.RunAsync(async opening =>
-        {
-            await opening.PutAsync("account:ada"u8.ToArray(), BitConverter.GetBytes(150L));
-            await opening.PutAsync("account:grace"u8.ToArray(), BitConverter.GetBytes(0L));
-        });
-        return client;
-    }
+        requests.Observe(await txn.Ask<TxnBeginResponse>(requests.Begin(), _timeout));
+        requests.Observe(await txn.Ask<TxnPutResponse>(requests.Put(("session", "done")), _timeout));
 
-    private static async Task HasMovedAsync(ITransactionClient client)
-    {
-        var after = await client.SnapshotAsync();
-        Assert.Equal(50, BitConverter.ToInt64(await after.GetAsync("account:ada"u8.ToArray())));
-        Assert.Equal(100, BitConverter.ToInt64(await after.GetAsync("account:grace"u8.ToArray())));
-    }
-
-    private sealed class Caller : ReceiveActor
-    {
-        public Caller(TaskCompletionSource<ITxnSessionResponse> end) =>
-            Receive<ITxnSessionResponse>(response => end.TrySetResult(response));
+        Assert.Null((await txn.Ask<TxnCommitResponse>(requests.Commit(), _timeout)).Error);
+        Assert.Equal("done", await cluster.Client.Transactions.RunAsync(other => other.GetStringAsync("session")));
     }
 }

@@ -189,9 +189,11 @@ internal sealed class BackupWorkerPool(BulkClient cluster, TransferRoute route, 
         CancellationToken cancellation
     )
     {
-        if (store.ClientAddress.Length == 0)
+        var options = cluster.Connection.Environment.Options;
+        var address = options.Carrier is null ? store.ClientAddress : store.Address;
+        if (address.Length == 0)
             return $"store {store.Id} has no client port";
-        var connection = new BackupWorkerConnection(cluster.Connection.Environment.Options, store.ClientAddress);
+        var connection = new BackupWorkerConnection(options, address);
         _connections.Enqueue(connection);
         try
         {

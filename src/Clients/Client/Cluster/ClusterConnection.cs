@@ -28,7 +28,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
     public ClusterConnection(TikvClientOptions options, Func<TikvClientOptions, ITransport> start)
     {
         Environment = new ClientEnvironment(options.Validated());
-        var endpoints = Endpoint.ParseList(options.Endpoints);
+        var endpoints = options.ParseEndpoints();
         _transport = start(options);
         Pd = new PdClient(endpoints, _transport, Environment);
         Nodes = new NodeAdminClient(Pd, _transport);

@@ -5,6 +5,7 @@ using TiKvActors.Client.Configuration;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client;
 
@@ -18,7 +19,8 @@ public sealed record TikvClientOptions : IBindableOptions
     private const int MaxDays = 24;
 
     /// <summary>
-    /// The addresses of PD, as <c>HOST:PORT[,…]</c>. It is enough if one of them answers. The default port is 2379.
+    /// The addresses of PD, as <c>HOST:PORT[,…]</c>. It is enough if one of them answers. The default port is 2379. A
+    /// client that sends actor messages has the nodes' actor ports instead, by default 2551.
     /// </summary>
     public string Endpoints { get; set; } = "";
 
@@ -191,6 +193,15 @@ public sealed record TikvClientOptions : IBindableOptions
     /// </summary>
     internal Func<string?>? FindSocket { get; init; }
 
+    /// <summary>Creates the <see cref="Carrier"/> of a client that sends actor messages; null for gRPC.</summary>
+    internal Func<TikvClientOptions, TikvClient, ICallCarrier>? CreateCarrier { get; set; }
+
+    /// <summary>Null for gRPC. A client that is created from another one's options borrows its carrier.</summary>
+    internal ICallCarrier? Carrier { get; init; }
+
+    /// <summary>The services of the application that has registered the client; null if none.</summary>
+    internal IServiceProvider? Services { get; init; }
+
     /// <summary>
     /// The clock by which a tested application's jobs are due and its records expire; null for the cluster's.
     /// It is internal, because a clock that is ahead would delete a real cluster's records.
@@ -222,6 +233,13 @@ public sealed record TikvClientOptions : IBindableOptions
     /// </exception>
     public static TikvClientOptions Parse(string connectionString) =>
         new TikvClientOptions().Apply(connectionString).Validated();
+
+    /// <exception cref="InvalidRequestException">An endpoint is malformed, or there is none.</exception>
+    internal IReadOnlyList<Endpoint> ParseEndpoints() =>
+        Endpoint.ParseList(
+            Endpoints,
+            (Carrier, CreateCarrier) is (null, null) ? Endpoint.DefaultPort : Endpoint.ActorPort
+        );
 
     /// <summary>Limits a wait for a due time or an expiry, because a <see cref="TestClock"/> can jump there.</summary>
     internal TimeSpan LimitWait(TimeSpan wait) =>
@@ -287,7 +305,11 @@ public sealed record TikvClientOptions : IBindableOptions
         CheckPositive(MaxTransactionBytes);
         if (!Enum.IsDefined(Isolation))
             throw new InvalidRequestException($"Isolation = {Isolation} is not allowed: use Snapshot or Serializable");
-        Endpoint.ParseList(Endpoints);
+        if (CreateCarrier is not null && TranslateAddress is not null)
+            throw new InvalidRequestException(
+                "TranslateAddress doesn't work with actor messages: a node accepts only those for its own address"
+            );
+        ParseEndpoints();
         _ = KeyspaceId;
         return this;
     }

@@ -118,7 +118,11 @@ public static class TikvClientServices
         services.AddTikvClient(name, provider =>
         {
             var options = provider.GetRequiredService<IOptionsMonitor<TikvClientOptions>>().Get(name);
-            options = options with { LoggerFactory = options.LoggerFactory ?? provider.GetService<ILoggerFactory>() };
+            options = options with
+            {
+                LoggerFactory = options.LoggerFactory ?? provider.GetService<ILoggerFactory>(),
+                Services = provider,
+            };
             return provider.GetService<IClientRedirect>()?.CreateClient(options) ?? new TikvClient(options);
         });
         services

@@ -7,17 +7,17 @@ internal readonly record struct Endpoint(string Host, int Port)
     /// <summary>The usual port of PD.</summary>
     public const int DefaultPort = 2379;
 
-    /// <summary>The usual port of the nodes' actor protocol. Clients do not use that protocol.</summary>
+    /// <summary>The usual port of the nodes' actor protocol.</summary>
     public const int ActorPort = 2551;
 
     private const string Http = "http://";
 
     /// <param name="list"><c>HOST:PORT[,…]</c>; a port may be omitted.</param>
     /// <exception cref="InvalidRequestException">The text is malformed.</exception>
-    public static IReadOnlyList<Endpoint> ParseList(string list)
+    public static IReadOnlyList<Endpoint> ParseList(string list, int defaultPort = DefaultPort)
     {
         var endpoints = list.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
-            .Select(text => Parse(text))
+            .Select(text => Parse(text, defaultPort))
             .ToList();
         return endpoints.Count > 0
             ? endpoints

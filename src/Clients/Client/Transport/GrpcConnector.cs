@@ -25,7 +25,8 @@ internal sealed class GrpcConnector(TikvClientOptions options) : IDisposable
 
     private readonly ClientCertificates? _certificates = options.Tls is { ForHandshake: null } tls ? new(tls) : null;
 
-    private bool UsesTls => options.Tls is not null;
+    /// <summary>Actor messages have the TLS of their actor system.</summary>
+    private bool UsesTls => options is { Tls: not null, Carrier: null };
 
     /// <param name="address">HOST:PORT. Nothing is sent before the first call.</param>
     /// <param name="connected">
@@ -36,7 +37,7 @@ internal sealed class GrpcConnector(TikvClientOptions options) : IDisposable
             $"{(UsesTls ? "https" : "http")}://{options.TranslateAddress?.Invoke(address) ?? address}",
             new GrpcChannelOptions
             {
-                HttpHandler = NewHandler(connected),
+                HttpHandler = options.Carrier?.Connect(address, options.SilenceTimeout) ?? NewHandler(connected),
                 DisposeHttpClient = true,
                 MaxReceiveMessageSize = null,
                 MaxSendMessageSize = null,

@@ -8,8 +8,8 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Client.Transport;
 
 /// <summary>
-/// Sends requests by gRPC. Each store has a separate connection for each kind of request, so that gets wait neither for
-/// writes nor for scans. A PD endpoint has a single connection.
+/// Sends requests as gRPC calls, over HTTP/2 or as actor messages. Each store has a separate connection for each kind
+/// of request, so that gets wait neither for writes nor for scans. A PD endpoint has a single connection.
 /// </summary>
 internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
 {
@@ -21,6 +21,8 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
     public IContinuationQueue Callers { get; } = new ContinuationQueue();
 
     public bool DiscoversPd => true;
+
+    public string ConnectionAdvice => options.Carrier?.ConnectionAdvice ?? ITransport.PdAdvice;
 
     public FeedConnections Feeds =>
         field ?? LazyInitializer.EnsureInitialized(ref field, () => new(_connector, options.SilenceTimeout));

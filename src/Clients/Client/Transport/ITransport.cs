@@ -6,6 +6,8 @@ namespace TiKvActors.Client.Transport;
 /// <summary>Sends requests to nodes and returns their responses. Thread-safe.</summary>
 internal interface ITransport : IStoreTransport, IAsyncDisposable
 {
+    const string PdAdvice = "is PD running there?";
+
     /// <summary>The queue through which answered callers resume.</summary>
     IContinuationQueue Callers { get; }
 
@@ -16,7 +18,7 @@ internal interface ITransport : IStoreTransport, IAsyncDisposable
     bool DiscoversPd => false;
 
     /// <summary>Ends the error message if the client cannot connect.</summary>
-    string ConnectionAdvice => "is PD running there?";
+    string ConnectionAdvice => PdAdvice;
 
     /// <summary>
     /// Waits for a node that starts with the application. That doesn't count towards a call's timeout.

@@ -20,7 +20,7 @@ internal sealed class RequestReader(HttpContext http, CallAccount account, int m
     : IDisposable
 {
     /// <summary>A gRPC message begins with a flag for compression, and its length.</summary>
-    private const int HeaderBytes = 5;
+    public const int HeaderBytes = 5;
 
     /// <summary>The best compression that DEFLATE can reach.</summary>
     private const long MaxGzipRatio = 1032;

@@ -14,18 +14,18 @@ namespace TiKvActors.Node.Grpc.Services;
 /// Serves requests of clients in the node's process as <see cref="KvService"/> does, but without the network. The store
 /// and its client never share a message or its bytes: whatever either may still refer to is copied. Thread-safe.
 /// </summary>
-/// <param name="address">host:port under which PD lists the store.</param>
+/// <param name="addresses">host:port under which PD lists the store, for each transport.</param>
 internal sealed class InProcessKvService(
     ActorBridge actors,
     StoreCallLimits rules,
     NodeAccessControl access,
-    string address,
+    string[] addresses,
     int maxRequestBytes
 )
 {
     private volatile WatchedGateway? _gateway;
 
-    public string Address => address;
+    public bool IsAt(string address) => addresses.Contains(address);
 
     /// <param name="attempt">Ends the wait. The store drops the request after its timeout.</param>
     /// <param name="closed">Cancelled when the client is disposed of.</param>

@@ -6,10 +6,13 @@ namespace TiKvActors.Node.Grpc.Services;
 /// <summary>
 /// Finds the nodes that can run PD and the one that runs it now, with the addresses of their gRPC ports.
 /// </summary>
-internal sealed class PdMembers(ActorBridge actors)
+/// <param name="namesActorPorts">True for clients that send actor messages, which get those ports instead.</param>
+internal sealed class PdMembers(ActorBridge actors, bool namesActorPorts = false)
 {
     /// <summary>The timeout of health checks: clients ask every second, and wait for one second.</summary>
     private static readonly TimeSpan _healthTimeout = TimeSpan.FromMilliseconds(500);
+
+    public bool NamesActorPorts => namesActorPorts;
 
     /// <summary>Asks PD for its members. The request also tells PD where clients reach this node's port.</summary>
     /// <exception cref="RpcException">UNAVAILABLE: PD does not serve.</exception>
@@ -19,6 +22,13 @@ internal sealed class PdMembers(ActorBridge actors)
         var response = await actors.AskPdAsync<GetMembersResponse>(new GetMembersRequest { From = self }, time);
         if (response.Header.Error is { } error)
             throw RpcErrors.Unavailable(error.Message);
+        if (namesActorPorts)
+            return new GetMembersResponse
+            {
+                Header = response.Header,
+                Members = { response.Members.Select(WithActorPort) },
+                Leader = WithActorPort(response.Leader),
+            };
         if (self is null || response.Leader.ClientUrls.Count > 0)
             return response;
 
@@ -44,6 +54,14 @@ internal sealed class PdMembers(ActorBridge actors)
         {
             return false;
         }
+    }
+
+    private static Member WithActorPort(Member member)
+    {
+        var copy = new Member(member);
+        copy.ClientUrls.Clear();
+        copy.ClientUrls.Add(member.PeerUrls);
+        return copy;
     }
 
     /// <returns>Null if this node doesn't serve PD's calls.</returns>

@@ -132,7 +132,7 @@ internal sealed class PdService(ActorBridge actors, PdMembers members) : PD.PDBa
     {
         var response = await actors.AskPdAsync<GetStoreResponse>(request, context).ConfigureAwait(false);
         if (response.Store is { } store)
-            response.Store = store.ForClients();
+            response.Store = ForCaller(store);
         return response;
     }
 
@@ -142,12 +142,10 @@ internal sealed class PdService(ActorBridge actors, PdMembers members) : PD.PDBa
     )
     {
         var response = await actors.AskPdAsync<GetAllStoresResponse>(request, context).ConfigureAwait(false);
-        return new GetAllStoresResponse
-        {
-            Header = response.Header,
-            Stores = { response.Stores.Select(s => s.ForClients()) },
-        };
+        return new GetAllStoresResponse { Header = response.Header, Stores = { response.Stores.Select(ForCaller) } };
     }
+
+    private Store ForCaller(Store store) => members.NamesActorPorts ? store : store.ForClients();
 
     // ---- Regions
 
