@@ -50,6 +50,8 @@ public static class TikvAkkaExtensions
             shared = SharedActorSystem.Configure(builder, options);
         else
             _ = options.ToCheckedConfig();
+        if (!shareActorSystem)
+            builder.WithExtension<ShardRegionGate.Extension>();
         return builder
             .AddSetup(new AkkaHostingSetup(options, shared))
             .AddSetup(new TikvClientSetup(system => system.GetTikv().Client))

@@ -114,6 +114,12 @@ public sealed record TikvNodeOptions : IBindableOptions
     public TimeSpan? StopWait { get; set; }
 
     /// <summary>
+    /// Whether the shard regions of the application's own actor system wait until the node serves, so that the instance
+    /// gets no entities that it can't load. Turn it off if they must run without the database.
+    /// </summary>
+    public bool DelaysShards { get; set; } = true;
+
+    /// <summary>
     /// Further settings in HOCON, for example <c>tikv.resources.share = 0.25</c>. They override the defaults, and the
     /// other properties of this class override them. Every name must begin with <c>tikv</c> or <c>akka</c>. An unknown
     /// name under <c>tikv</c> is an error.
@@ -265,9 +271,7 @@ public sealed record TikvNodeOptions : IBindableOptions
         if (!string.IsNullOrEmpty(Client.Endpoints))
             return $"{nameof(Client)}.{nameof(Client.Endpoints)} must be empty: "
                 + "the node's client finds PD through the node";
-        if (!ClientPortSettings.From(config).Enabled)
-            return $"{nameof(Settings)}: tikv.grpc.enabled must be on, "
-                + "because the node's client reaches PD through these ports";
+        _ = ClientPortSettings.From(config);
         _ = TikvSettings.From(config);
         return null;
     }

@@ -82,7 +82,7 @@ public sealed class TikvService
                     Tls = root.Resolve(options.Client.Tls),
                 },
                 ClientPortSettings.From(_config),
-                FindPorts,
+                FindNode,
                 WaitForStartupAsync
             );
         if (_lifetime is not null)
@@ -151,6 +151,25 @@ public sealed class TikvService
             _isBorrowed = true,
         };
 
+    /// <summary>
+    /// Waits until the node serves clients, or the application stops. The node's replicas may still be catching up.
+    /// </summary>
+    internal async Task WaitBeforeTakingShardsAsync()
+    {
+        var stopping = _lifetime?.ApplicationStopping ?? _stopping.Token;
+        var hasLogged = false;
+        while (_options.DelaysShards && !stopping.IsCancellationRequested && !_stopping.IsCancellationRequested)
+        {
+            var readiness = _node is { } node ? await node.CheckReadinessAsync().ConfigureAwait(false) : null;
+            if (readiness is { Serves: true })
+                return;
+            if (!hasLogged)
+                _log.ShardsDelayed();
+            hasLogged = true;
+            await Task.Delay(TikvNode.ReadinessInterval, CancellationToken.None).ConfigureAwait(false);
+        }
+    }
+
     internal async Task<bool> IsReadyAsync() =>
         await CheckHealthAsync().ConfigureAwait(false) is { Status: HealthStatus.Healthy };
 
@@ -199,12 +218,12 @@ public sealed class TikvService
     internal void EndStopWait() => _stopWait?.End();
 
     /// <summary>
-    /// Returns the node's ports to its client. Starts the node if the client is used before the host has started.
+    /// Returns the node to its client. Starts the node if the client is used before the host has started.
     /// </summary>
     /// <returns>Null while the node is starting.</returns>
     /// <exception cref="ConnectionFailedException">The node has failed to start.</exception>
-    private ClientPorts? FindPorts() =>
-        _node?.Ports
+    private TikvNode? FindNode() =>
+        _node
         ?? (
             StartAsync().Exception?.InnerException is { } cause
                 ? throw new ConnectionFailedException($"the node has failed to start: {cause.Message}", cause)

@@ -42,7 +42,8 @@ public static class TikvServices
                         provider.GetRequiredService<IOptions<TikvNodeOptions>>().Value,
                         provider.GetRequiredService<ILoggerFactory>(),
                         provider
-                    )
+                    ),
+                provider
             ));
         services.AddSingleton(provider => provider.GetRequiredService<NodeHostedService>().Node);
         services.AddHostedService(provider => provider.GetRequiredService<NodeHostedService>());

@@ -29,6 +29,10 @@ internal static partial class LogMessages
     [LoggerMessage(167, LogLevel.Warning, "TKA167 Waiting to start the node: {Reason}")]
     public static partial void PredecessorAwaited(this ILogger log, string reason);
 
+    /// <remarks>The health check tikv-node says what is missing.</remarks>
+    [LoggerMessage(168, LogLevel.Information, "TKA168 The application takes no shards until its node serves")]
+    public static partial void ShardsDelayed(this ILogger log);
+
     /// <remarks>Remove the cause, then start the application again.</remarks>
     [LoggerMessage(190, LogLevel.Critical, "TKA190 Stopping the application, because its node has failed: {Reason}")]
     public static partial void NodeFailed(this ILogger log, Exception cause, string reason);

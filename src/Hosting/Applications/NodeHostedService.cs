@@ -1,3 +1,5 @@
+using Akka.Actor;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using TiKvActors.Protocol.Common;
 
@@ -6,11 +8,21 @@ namespace TiKvActors.Hosting.Applications;
 /// <summary>
 /// Starts the node before all services of the host, and stops it after them, in whatever order they were added.
 /// </summary>
-internal sealed class NodeHostedService(TikvService node) : IHostedLifecycleService, IDisposable, IAsyncDisposable
+/// <param name="application">The application's services; null if the node needs none of them.</param>
+internal sealed class NodeHostedService(TikvService node, IServiceProvider? application = null)
+    : IHostedLifecycleService,
+        IDisposable,
+        IAsyncDisposable
 {
     public TikvService Node => node;
 
-    public Task StartingAsync(CancellationToken cancellationToken) => node.StartAsync().WaitAsync(cancellationToken);
+    public async Task StartingAsync(CancellationToken cancellationToken)
+    {
+        await node.StartAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
+        // Akka.Hosting starts the application's actors in the host's next step.
+        if (application?.GetService<ActorSystem>() is { } system)
+            new ShardRegionGate(() => node).Install(system);
+    }
 
     /// <summary>
     /// Starts the node on a host that knows no <see cref="IHostedLifecycleService"/>. Disposal stops it there.
