@@ -241,8 +241,8 @@ public class BenchCheckTests
     [InlineData(
         "--faults kill,flood: must be none, "
             + "or some of "
-            + "kill,pause,stop,partition,client-partition,client-kill,transfer,split,merge,move,shuffle,power-loss,"
-            + "slow-disk,narrow-link",
+            + "kill,pause,stop,partition,client-partition,client-kill,client-pause,transfer,split,merge,move,"
+            + "shuffle,power-loss,slow-disk,narrow-link",
         "--faults",
         "kill,flood"
     )]

@@ -43,6 +43,9 @@ internal sealed class ProcessCluster : IAsyncDisposable
     /// <summary>PD's addresses, separated by commas.</summary>
     public string Endpoints => string.Join(',', _nodes.Take(_pds).Select(n => n.PdAddress));
 
+    /// <summary>The endpoints of a client that sends actor messages.</summary>
+    public string ActorEndpoints => string.Join(',', _nodes.Take(_pds).Select(n => n.Endpoint));
+
     /// <summary>The certificate with which this process calls the cluster; null if the cluster has no TLS.</summary>
     public TikvTlsOptions? Tls { get; set; }
 

@@ -9,7 +9,7 @@ namespace TiKvActors.Host.Playground;
 /// </summary>
 internal sealed class PlaygroundTls
 {
-    private const string Node = "node";
+    public const string Node = "node";
     private const string User = "admin";
 
     private static readonly TimeSpan _validity = TimeSpan.FromDays(3650);

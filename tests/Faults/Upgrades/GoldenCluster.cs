@@ -128,7 +128,7 @@ internal sealed class GoldenCluster : RowTestBase, IAsyncDisposable
 
     private async Task CheckAccessControlAsync()
     {
-        var tls = CampaignSecurity.TenantTls(_configuration.File("certs"));
+        var tls = CampaignSecurity.ClientTls(_configuration.File("certs"), sendsActorMessages: false);
         await using var tenant = new TikvClient(_servers.Endpoints, new() { Tls = tls, Keyspace = "shop" });
         Assert.Equal("decades", await tenant.Raw.GetStringAsync("lasting"));
         await Assert.ThrowsAsync<PermissionDeniedException>(() => tenant.Raw.DeleteAsync("lasting"));

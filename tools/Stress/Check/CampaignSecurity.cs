@@ -6,8 +6,8 @@ using TiKvActors.Host.Playground;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Gives a check TLS and access control. This process is an administrator, and the client processes are a user with
-/// one keyspace.
+/// Gives a check TLS and access control. This process is an administrator, and a client process that uses gRPC is a
+/// user with one keyspace.
 /// </summary>
 internal sealed class CampaignSecurity
 {
@@ -32,7 +32,8 @@ internal sealed class CampaignSecurity
     public TikvTlsOptions AdministratorTls => TlsOf(Administrator, Folder);
 
     /// <param name="folder">The value of <see cref="Folder"/>.</param>
-    public static TikvTlsOptions TenantTls(string folder) => TlsOf(Tenant, folder);
+    public static TikvTlsOptions ClientTls(string folder, bool sendsActorMessages) =>
+        TlsOf(sendsActorMessages ? PlaygroundTls.Node : Tenant, folder);
 
     public static async Task EnableAsync(ProcessCluster cluster, CancellationToken cancellation)
     {

@@ -106,7 +106,7 @@ internal static class CheckRun
         await using var upgrade = options.UpgradeFrom is null
             ? null
             : new UpgradeRun(processes, clients, options, nemesis.Log, directory, message);
-        await clients.StartAsync(processes.Endpoints, cluster.Routes);
+        await clients.StartAsync(processes, cluster.Routes);
         var began = HistoryWriter.Now;
         var running = Task.WhenEach(
             upgrade?.RunAsync(cancellation) ?? nemesis.RunAsync(cancellation),

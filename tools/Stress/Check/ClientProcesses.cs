@@ -9,6 +9,7 @@ namespace TiKvActors.Stress.Check;
 /// <summary>
 /// The client processes of a check, each of which runs a <see cref="CheckLoad"/>. A process that is killed is replaced
 /// by another, which has its own name and its own history. Each process stops when its standard input is closed.
+/// The first process uses gRPC. The others send actor messages, unless the nodes begin with an earlier build.
 /// </summary>
 /// <param name="certificates">The directory with the clients' certificate; null if the cluster has no TLS.</param>
 internal sealed class ClientProcesses(
@@ -32,6 +33,7 @@ internal sealed class ClientProcesses(
         TaskCreationOptions.RunContinuationsAsynchronously
     );
     private string _endpoints = "";
+    private string _actorEndpoints = "";
     private string _routes = "";
 
     /// <summary>The running processes by process id. Thread-safe.</summary>
@@ -49,9 +51,10 @@ internal sealed class ClientProcesses(
     /// <returns>Completes when all processes are connected.</returns>
     /// <exception cref="CommandException">A process has failed.</exception>
     /// <param name="routes">The addresses to which clients connect instead of the cluster's own.</param>
-    public async Task StartAsync(string endpoints, IReadOnlyDictionary<string, string> routes)
+    public async Task StartAsync(ProcessCluster cluster, IReadOnlyDictionary<string, string> routes)
     {
-        _endpoints = endpoints;
+        _endpoints = cluster.Endpoints;
+        _actorEndpoints = cluster.ActorEndpoints;
         _routes = string.Join(',', routes.Select(r => $"{r.Key}={r.Value}"));
         for (var number = 1; number <= options.Processes; number++)
             Start(number);
@@ -78,6 +81,14 @@ internal sealed class ClientProcesses(
         return true;
     }
 
+    public async Task PauseAsync(int number, TimeSpan length, CancellationToken cancellation)
+    {
+        var process = _running[number].Process;
+        await ChildProcess.SignalAsync(process, "STOP");
+        await Task.Delay(length, cancellation);
+        await ChildProcess.SignalAsync(process, "CONT");
+    }
+
     public void Start(int number)
     {
         var life = _starts.AddOrUpdate(number, 1, (_, last) => last + 1);
@@ -87,12 +98,14 @@ internal sealed class ClientProcesses(
         var seed = unchecked(options.Seed * 31 + number + (life - 1) * 1_000);
         string Text(int value) => value.ToString(CultureInfo.InvariantCulture);
         var earlier = number == 1 ? options.UpgradeFrom : null;
+        var usesActors = number > 1 && options.UpgradeFrom is null;
         var process = ChildProcess.Start(
             earlier?.Stress ?? typeof(ClientProcesses).Assembly.Location,
             [
                 "check-client",
                 "--endpoint",
-                _endpoints,
+                usesActors ? _actorEndpoints : _endpoints,
+                .. usesActors ? ["--actors"] : Array.Empty<string>(),
                 "--routes",
                 _routes,
                 "--name",

@@ -78,6 +78,8 @@ internal static class FaultSchedule
                 );
             case FaultKind.ClientKill:
                 return fault with { Length = Between(random, 0, 1_000), Other = 1 + random.Next(clients) };
+            case FaultKind.ClientPause:
+                return fault with { Length = Between(random, 1_000, 25_000), Other = 1 + random.Next(clients) };
             case FaultKind.SlowDisk or FaultKind.NarrowLink:
                 return fault with { Length = Between(random, 3_000, 9_000), MeansLeader = random.Next(2) == 0 };
             case FaultKind.Shuffle:

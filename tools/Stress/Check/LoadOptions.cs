@@ -1,4 +1,5 @@
 using System.Globalization;
+using Akka.Actor;
 using TiKvActors.Client;
 
 namespace TiKvActors.Stress.Check;
@@ -17,16 +18,30 @@ internal sealed record LoadOptions(
     TikvTlsOptions? Tls
 )
 {
+    /// <summary>The application's actor system, if the clients send actor messages.</summary>
+    public ActorSystem? Actors { get; init; }
+
     /// <summary>The options of each client in the process.</summary>
-    public TikvClientOptions Client =>
-        new()
+    public TikvClientOptions Client
+    {
+        get
         {
-            CallTimeout = TimeSpan.FromSeconds(10),
-            ConnectTimeout = TimeSpan.FromSeconds(60),
-            Site = Site,
-            Tls = Tls,
-            TranslateAddress = address => Routes.GetValueOrDefault(address, address),
-        };
+            var options = new TikvClientOptions
+            {
+                CallTimeout = TimeSpan.FromSeconds(10),
+                ConnectTimeout = TimeSpan.FromSeconds(60),
+                Site = Site,
+                Tls = Tls,
+            };
+            // A node's actor port is known only by the address of its relay.
+            return Actors is null
+                ? options with
+                {
+                    TranslateAddress = address => Routes.GetValueOrDefault(address, address),
+                }
+                : options.UseActorMessages(Actors);
+        }
+    }
 
     public Random RandomOf(int client) => new(unchecked(Seed * 1_000 + client));
 

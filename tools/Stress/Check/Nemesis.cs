@@ -165,7 +165,7 @@ internal sealed class Nemesis(
             FaultKind.NarrowLink => NarrowLinkAsync(fault, cancellation),
             FaultKind.Partition => PartitionAsync(fault, cancellation),
             FaultKind.ClientPartition => ClientPartitionAsync(fault, cancellation),
-            FaultKind.ClientKill => ClientKillAsync(fault, cancellation),
+            FaultKind.ClientKill or FaultKind.ClientPause => HaltClientAsync(fault, cancellation),
             FaultKind.Transfer when options.Sites is { Plan: { } sitePlan } => MovePrimaryAsync(
                 sitePlan,
                 fault,
@@ -236,7 +236,7 @@ internal sealed class Nemesis(
         }
     }
 
-    private async Task<string> ClientKillAsync(PlannedFault fault, CancellationToken cancellation)
+    private async Task<string> HaltClientAsync(PlannedFault fault, CancellationToken cancellation)
     {
         var client = NetworkEndpoint.Client(fault.Other);
         lock (_gate)
@@ -244,6 +244,12 @@ internal sealed class Nemesis(
                 throw new ImpossibleException($"client process {fault.Other} is not running");
         try
         {
+            if (fault.Kind == FaultKind.ClientPause)
+            {
+                await clients.PauseAsync(fault.Other, fault.Length, cancellation);
+                return $"client process {fault.Other} paused, resumed after {Text(fault.Length)}";
+            }
+
             if (!await clients.KillAsync(fault.Other))
                 throw new ImpossibleException($"client process {fault.Other} is not running");
             await Task.Delay(fault.Length, cancellation);

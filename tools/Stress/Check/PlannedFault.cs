@@ -25,6 +25,9 @@ internal enum FaultKind
     /// <summary>A client process is killed with SIGKILL during its calls, and replaced by another.</summary>
     ClientKill,
 
+    /// <summary>A client process gets SIGSTOP, sometimes until its connections are closed, then SIGCONT.</summary>
+    ClientPause,
+
     /// <summary>The leadership of a region is transferred.</summary>
     Transfer,
 
@@ -114,7 +117,12 @@ internal sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, Tim
     /// <summary>Whether some clients may have to wait during the fault.</summary>
     public bool MayStopService =>
         HaltsStores
-        || Kind is FaultKind.Partition or FaultKind.ClientPartition or FaultKind.SlowDisk or FaultKind.NarrowLink;
+        || Kind
+            is FaultKind.Partition
+                or FaultKind.ClientPartition
+                or FaultKind.ClientPause
+                or FaultKind.SlowDisk
+                or FaultKind.NarrowLink;
 
     public bool IsOneWay => Kind is FaultKind.Partition or FaultKind.ClientPartition && Direction != CutDirection.Both;
 
@@ -123,6 +131,7 @@ internal sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, Tim
         {
             FaultKind.ClientPartition => "client-partition",
             FaultKind.ClientKill => "client-kill",
+            FaultKind.ClientPause => "client-pause",
             FaultKind.PowerLoss => "power-loss",
             FaultKind.SlowDisk => "slow-disk",
             FaultKind.NarrowLink => "narrow-link",
@@ -149,7 +158,7 @@ internal sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, Tim
             FaultKind.ClientPartition =>
                 $" between {(Other == 0 ? "all clients" : $"client process {Other}")} and {Victim}{How}",
             FaultKind.SlowDisk or FaultKind.NarrowLink => $" at {Victim}",
-            FaultKind.ClientKill => $" of client process {Other}",
+            FaultKind.ClientKill or FaultKind.ClientPause => $" of client process {Other}",
             _ => "",
         };
 

@@ -62,11 +62,11 @@ internal static class CheckCommand
             """
             Check that a cluster stays consistent and loses no data under faults
 
-            Starts a cluster in a temporary directory, and client processes that read and write. Meanwhile it kills, pauses and stops
-            stores, cuts their power, cuts connections between stores and between clients and stores, kills client processes, moves
-            leaders and replicas, and splits and merges regions. The fault shuffle runs PD's schedulers shuffle-leader, shuffle-region and
-            random-merge for a few seconds. Several faults can overlap. With --sites, a fault of a store affects its whole site, and a
-            transfer chooses another primary site.
+            Starts a cluster in a temporary directory, and client processes that read and write: the first by gRPC, the others by
+            actor messages. Meanwhile it kills, pauses and stops stores, cuts their power, cuts connections between stores and between
+            clients and stores, kills and pauses clients, moves leaders and replicas, and splits and merges regions. The fault shuffle
+            runs PD's schedulers shuffle-leader, shuffle-region and random-merge for a few seconds. Several faults can overlap. With
+            --sites, a fault of a store affects its whole site, and a transfer chooses another primary site.
 
             Then it checks that the clients' history is linearizable (with --workload txn: that each transaction had its isolation
             level, snapshot or serializable, and that no money was lost), that writes resumed without intervention, that PD and the stores agree about the regions, and
@@ -131,6 +131,7 @@ internal static class CheckCommand
         var name = new Option<string>("--name") { Required = true };
         var site = new Option<string?>("--site");
         var certificates = new Option<string?>("--certificates");
+        var actors = new Option<bool>("--actors");
         var clients = new Option<int>("--clients") { Required = true };
         var keys = new Option<int>("--keys") { Required = true };
         var seed = new Option<int>("--seed") { Required = true };
@@ -148,6 +149,7 @@ internal static class CheckCommand
             history,
             workload,
             certificates,
+            actors,
         };
         command.Hidden = true;
         command.SetAction(
@@ -159,6 +161,7 @@ internal static class CheckCommand
                     .Split(',', StringSplitOptions.RemoveEmptyEntries)
                     .Select(r => r.Split('='))
                     .ToDictionary(r => r[0], r => r[1]);
+                var system = parsed.GetValue(actors) ? ApplicationSystem.Create() : null;
                 var load = new LoadOptions(
                     parsed.GetRequiredValue(endpoint),
                     ways,
@@ -167,8 +170,13 @@ internal static class CheckCommand
                     parsed.GetRequiredValue(keys),
                     parsed.GetRequiredValue(seed),
                     parsed.GetValue(site),
-                    parsed.GetValue(certificates) is { } folder ? CampaignSecurity.TenantTls(folder) : null
-                );
+                    parsed.GetValue(certificates) is { } folder
+                        ? CampaignSecurity.ClientTls(folder, system is not null)
+                        : null
+                )
+                {
+                    Actors = system,
+                };
                 Func<Action, CancellationToken, Task> run =
                     KindOf(parsed.GetValue(workload)) == KeyKind.Transactional
                         ? new TransactionLoad(load, writer).RunAsync
