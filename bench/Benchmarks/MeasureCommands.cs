@@ -10,6 +10,7 @@ using TiKvActors.Benchmarks.Remoting;
 using TiKvActors.Benchmarks.Restarts;
 using TiKvActors.Benchmarks.Scans;
 using TiKvActors.Benchmarks.Sql;
+using TiKvActors.Benchmarks.Transports;
 using TiKvActors.Host.Commands.Common;
 
 namespace TiKvActors.Benchmarks;
@@ -24,6 +25,7 @@ internal static class MeasureCommands
             "Start a cluster and measure it",
             EtcdCommand.Create(),
             PostgresCommand.Create(),
+            TransportsCommand.Create(),
             DrainCommand.Create(),
             WatchBenchCommand.Create(),
             FailoverCommand.Create(),

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Akka.Actor;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using TiKvActors.Client;
@@ -33,6 +34,29 @@ internal sealed class OwnServers : IAsyncDisposable
     private IHost? _application;
     private ProcessCluster? _cluster;
     private TikvClient? _client;
+    private ActorSystem? _actors;
+    private TikvClient? _actorClient;
+
+    /// <summary>Whether <see cref="StartAsync"/> returns the <see cref="ActorClient"/> of a cluster.</summary>
+    public bool UsesActors { get; init; }
+
+    public ActorSystem Actors => _actors ??= ApplicationSystem.Create();
+
+    public string ActorEndpoints => _cluster!.ActorEndpoints;
+
+    public TikvClient ActorClient =>
+        _actorClient ??= new TikvClient(ActorEndpoints, new TikvClientOptions().UseActorMessages(Actors));
+
+    /// <summary>Starts nodes that have the accounts. A cluster spreads them over its stores.</summary>
+    public async Task<IDatabase> StartWithAccountsAsync(string shape, CancellationToken cancellation)
+    {
+        var client = await StartAsync(shape, FixedRegions, cancellation);
+        await SplitAccountsAsync(cancellation);
+        var database = new OwnDatabase(client.Transactions);
+        await database.LoadAsync(cancellation);
+        await WaitForBalanceAsync(cancellation);
+        return database;
+    }
 
     public Task<ITikvClient> StartAsync(string shape, string[] settings, CancellationToken cancellation) =>
         shape == PostgresRun.Cluster
@@ -62,11 +86,11 @@ internal sealed class OwnServers : IAsyncDisposable
         var options = ProcessCluster.Options(_directory.FullName, Stores) with { Settings = settings };
         _cluster = await ProcessCluster.StartAsync(options, _ => { }, cancellation);
         _client = await _cluster.ConnectAsync(new TikvClientOptions(), cancellation);
-        return _client;
+        return UsesActors ? ActorClient : _client;
     }
 
     /// <summary>Divides the keys of the accounts among the regions of a cluster.</summary>
-    public async Task SplitAccountsAsync(CancellationToken cancellation)
+    private async Task SplitAccountsAsync(CancellationToken cancellation)
     {
         if (_client is null)
             return;
@@ -77,7 +101,7 @@ internal sealed class OwnServers : IAsyncDisposable
     }
 
     /// <summary>Waits until each store of a cluster leads at least a quarter of the regions.</summary>
-    public async Task WaitForBalanceAsync(CancellationToken cancellation)
+    private async Task WaitForBalanceAsync(CancellationToken cancellation)
     {
         if (_client is null)
             return;
@@ -103,6 +127,9 @@ internal sealed class OwnServers : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
+        // This closes the actor client, too.
+        if (_actors is not null)
+            await _actors.Terminate();
         if (_client is not null)
             await _client.DisposeAsync();
         if (_cluster is not null)

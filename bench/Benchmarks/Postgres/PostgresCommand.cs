@@ -42,6 +42,7 @@ internal static class PostgresCommand
         };
         var marten = new Option<bool>("--marten") { Description = "Run the table workloads on Marten instead of SQL" };
         var covering = new Option<bool>("--covering") { Description = "Query our table through covering indexes" };
+        var actors = new Option<bool>("--actors") { Description = "Reach our cluster by actor messages" };
         var postgres = new Option<string>("--postgres")
         {
             Description = "The directory of initdb and pg_ctl (default: on the PATH, or in /usr/lib/postgresql)",
@@ -72,6 +73,7 @@ internal static class PostgresCommand
             settings,
             marten,
             covering,
+            actors,
             postgres,
             alone,
             json,
@@ -92,6 +94,7 @@ internal static class PostgresCommand
                     Settings = parsed.GetValue(settings) ?? [],
                     UsesMarten = parsed.GetValue(marten),
                     IsCovering = parsed.GetValue(covering),
+                    UsesActors = parsed.GetValue(actors),
                 };
                 var io = parsed.InvocationConfiguration;
                 var output = new Output(io.Output, io.Error, parsed.GetValue(json));

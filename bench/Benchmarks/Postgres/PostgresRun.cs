@@ -42,6 +42,9 @@ internal sealed class PostgresRun
     /// <summary>Whether the two indexes that our queries use hold copies of the orders.</summary>
     public required bool IsCovering { get; init; }
 
+    /// <summary>Whether our client of a cluster sends actor messages.</summary>
+    public bool UsesActors { get; init; }
+
     /// <summary>Settings of our nodes for the workloads of tables and jobs, as <c>key=value</c>.</summary>
     public required string[] Settings { get; init; }
 
@@ -65,15 +68,7 @@ internal sealed class PostgresRun
             throw new CommandException(ExitCode.Failed, $"a request to PostgreSQL failed: {e.Message}");
         }
 
-        async Task<IDatabase> LoadOurAccountsAsync(OwnServers servers)
-        {
-            var client = await servers.StartAsync(shape, OwnServers.FixedRegions, cancellation);
-            await servers.SplitAccountsAsync(cancellation);
-            var database = new OwnDatabase(client.Transactions);
-            await database.LoadAsync(cancellation);
-            await servers.WaitForBalanceAsync(cancellation);
-            return database;
-        }
+        Task<IDatabase> LoadOurAccountsAsync(OwnServers servers) => servers.StartWithAccountsAsync(shape, cancellation);
 
         async Task<IDatabase> LoadTheirAccountsAsync(NpgsqlDataSource pool)
         {
@@ -150,7 +145,7 @@ internal sealed class PostgresRun
         using var sqlite = shape == Embedded && theirs is Orders ? new SqliteOrders(OrderCount) : null;
         if (sqlite is not null)
             await sqlite.LoadAsync(cancellation);
-        await using var servers = new OwnServers();
+        await using var servers = new OwnServers { UsesActors = UsesActors };
         var ours = await loadOurs(servers);
         await using var workers = ours as IAsyncDisposable;
         foreach (var workload in workloads)
