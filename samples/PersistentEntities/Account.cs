@@ -7,14 +7,18 @@ internal interface IAccountCommand
     string Id { get; }
 }
 
-internal sealed record Deposit(string Id, int Amount) : IAccountCommand;
+/// <param name="RequestId">Lets the account recognize a deposit that is sent again.</param>
+internal sealed record Deposit(string Id, int Amount, Guid RequestId) : IAccountCommand;
 
 internal sealed record GetDeposits(string Id) : IAccountCommand;
 
 /// <summary>An account's state: its response to both commands, and its snapshot.</summary>
-internal sealed record Deposits(int[] Amounts);
+internal sealed record Deposits(int[] Amounts, Guid[] RequestIds);
 
-internal sealed record Deposited(int Amount);
+internal sealed record Deposited(int Amount, Guid RequestId);
+
+/// <summary>Stops an account whose shard moves. Unlike a PoisonPill, it waits for the deposits before it.</summary>
+internal sealed record StopAccount;
 
 internal sealed class DepositTagger : IWriteEventAdapter
 {
@@ -30,7 +34,7 @@ internal sealed class Account : ReceivePersistentActor
 {
     private const int EventsPerSnapshot = 3;
 
-    private Deposits _state = new([]);
+    private Deposits _state = new([], []);
 
     public Account(string id)
     {
@@ -38,7 +42,8 @@ internal sealed class Account : ReceivePersistentActor
         Recover<SnapshotOffer>(offer => _state = (Deposits)offer.Snapshot);
         Recover<Deposited>(Apply);
         Command<GetDeposits>(_ => Sender.Tell(_state));
-        Command<Deposit>(deposit => Persist(new Deposited(deposit.Amount), deposited =>
+        Command<Deposit>(deposit => _state.RequestIds.Contains(deposit.RequestId), _ => Sender.Tell(_state));
+        Command<Deposit>(deposit => Persist(new Deposited(deposit.Amount, deposit.RequestId), deposited =>
             {
                 Apply(deposited);
                 Sender.Tell(_state);
@@ -46,9 +51,11 @@ internal sealed class Account : ReceivePersistentActor
                     SaveSnapshot(_state);
             }));
         Command<SaveSnapshotSuccess>(_ => { });
+        Command<StopAccount>(_ => Context.Stop(Self));
     }
 
     public override string PersistenceId { get; }
 
-    private void Apply(Deposited deposited) => _state = new Deposits([.. _state.Amounts, deposited.Amount]);
+    private void Apply(Deposited deposited) =>
+        _state = new Deposits([.. _state.Amounts, deposited.Amount], [.. _state.RequestIds, deposited.RequestId]);
 }

@@ -1,5 +1,5 @@
-// One of three nodes of a bank, with sharded persistent accounts, a projection, and no other database. README.md shows
-// how to run it.
+// One of three instances of a bank, with sharded persistent accounts and a projection. Its database is embedded, or on
+// servers that it reaches by actor messages. README.md shows how to run it.
 
 using Akka.Actor;
 using Akka.Cluster.Hosting;
@@ -16,15 +16,22 @@ int[] nodes = [1, 2, 3];
 var self = builder.Configuration.GetValue("node", 1);
 var offset = builder.Configuration.GetValue("port-offset", 0);
 
-builder.Services.AddTikvNode(node =>
+if (builder.Configuration["servers"] is { } servers)
 {
-    node.DataDirectory = $"data/bank-{self}";
-    node.Join = [.. nodes.Select(n => $"127.0.0.1:{2550 + offset + n}")];
-    node.Port = 2550 + offset + self;
-    node.ClientPortOffset = offset + self - 1;
-});
-builder.Services.AddAkka("bank", akka =>
-    akka.WithRemoting("127.0.0.1", 8110 + offset + self)
+    builder.Services.AddTikvClient(servers, client => client.UseActorMessages());
+}
+else
+{
+    builder.Services.AddTikvNode(node =>
+    {
+        node.DataDirectory = $"data/bank-{self}";
+        node.Join = [.. nodes.Select(n => $"127.0.0.1:{2550 + offset + n}")];
+        node.Port = 2550 + offset + self;
+        node.ClientPortOffset = offset + self - 1;
+    });
+}
+
+builder.Services.AddAkka("bank", akka => akka.WithRemoting("127.0.0.1", 8110 + offset + self)
         .WithClustering(
             new ClusterOptions { SeedNodes = [.. nodes.Select(n => $"akka.tcp://bank@127.0.0.1:{8110 + offset + n}")] }
         )
@@ -41,14 +48,17 @@ builder.Services.AddAkka("bank", akka =>
             {
                 StateStoreMode = StateStoreMode.DData,
                 PassivateIdleEntityAfter = TimeSpan.FromSeconds(5),
+                HandOffStopMessage = new StopAccount(),
             }
-        )
-);
+        ));
 builder.Services.AddTikvProjection<StatementProjection>("statements", DepositTagger.Tag);
 
 var app = builder.Build();
 app.MapHealthChecks("/health");
-app.MapPost("/accounts/{id}/{amount}", (string id, int amount) => AskAsync(new Deposit(id, amount)));
+
+// The bank listens only on this machine. Anywhere else, call RequireAuthorization instead.
+app.MapTikvManagement("/tikv", console => console.AllowChanges = true).AllowAnonymous();
+app.MapPost("/accounts/{id}/{amount}", (string id, int amount) => AskAsync(new Deposit(id, amount, Guid.NewGuid())));
 app.MapGet("/accounts/{id}", (string id) => AskAsync(new GetDeposits(id)));
 app.MapGet("/statements", (ITikvClient tikv) =>
     StatementProjection.Statements.ScanAsync(tikv.Transactions).ToDictionaryAsync(s => s.Account, s => s.Amounts)
@@ -66,13 +76,19 @@ app.Run($"http://127.0.0.1:{5000 + offset + self}");
 async Task<IResult> AskAsync(IAccountCommand command)
 {
     var accounts = await app.Services.GetRequiredService<IRequiredActor<Account>>().GetAsync();
-    try
+    // Akka.Cluster.Sharding may drop a command while its shard moves.
+    for (var attempt = 0; attempt < 10; attempt++)
     {
-        return Results.Ok((await accounts.Ask<Deposits>(command, TimeSpan.FromSeconds(10))).Amounts);
+        try
+        {
+            return Results.Ok((await accounts.Ask<Deposits>(command, TimeSpan.FromSeconds(1))).Amounts);
+        }
+        catch (AskTimeoutException)
+        {
+            app.Logger.LogDebug("Account {Id} has not responded", command.Id);
+        }
     }
-    catch (AskTimeoutException)
-    {
-        // A deposit may or may not have happened.
-        return Results.StatusCode(StatusCodes.Status504GatewayTimeout);
-    }
+
+    // A deposit may or may not have happened.
+    return Results.StatusCode(StatusCodes.Status504GatewayTimeout);
 }

@@ -16,6 +16,7 @@ public sealed class SampleTests(ITestOutputHelper output) : IAsyncDisposable
     private readonly Dictionary<int, TestProcess> _processes = [];
     private readonly HttpClient _http = new();
     private readonly ConcurrentDictionary<int, int[]> _acknowledged = [];
+    private string[] _arguments = [];
     private int _lastAmount;
 
     [Fact]
@@ -36,6 +37,58 @@ public sealed class SampleTests(ITestOutputHelper output) : IAsyncDisposable
             await StartAsync(victim);
         }
 
+        await CheckAccountsAsync(minEvents: 3 * Accounts);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Deployment_instance_by_instance_fails_no_deposit_and_a_kill_loses_none(bool isEmbedded)
+    {
+        await using var servers = isEmbedded ? null : await PlaygroundProcess.StartAsync("--ephemeral --no-grpc");
+        _arguments = servers is null ? [] : ["--servers", servers.ActorAddress];
+        await Task.WhenAll(_nodes.Select(StartAsync));
+        foreach (var replaced in _nodes)
+            Assert.Equal(0, await DepositDuringAsync(ReplaceAsync(replaced, isKilled: false), (replaced % 3) + 1));
+
+        await DepositDuringAsync(ReplaceAsync(2, isKilled: true), node: 1);
+        await CheckAccountsAsync(minEvents: 1);
+    }
+
+    private async Task ReplaceAsync(int node, bool isKilled)
+    {
+        if (!isKilled)
+            Assert.Equal(0, await _processes[node].TerminateAsync());
+        await StopAsync(node);
+        await StartAsync(node);
+    }
+
+    /// <summary>Makes up to 100 deposits a second, by callers that each have accounts of their own.</summary>
+    /// <returns>The number of deposits that have failed.</returns>
+    private async Task<int> DepositDuringAsync(Task change, int node)
+    {
+        const int Callers = 10;
+        var failures = await Task.WhenAll(Enumerable.Range(0, Callers).Select(DepositAsync));
+        await change;
+        return failures.Sum();
+
+        async Task<int> DepositAsync(int caller)
+        {
+            var failed = 0;
+            using var pace = new PeriodicTimer(TimeSpan.FromMilliseconds(100));
+            while (await pace.WaitForNextTickAsync() && !change.IsCompleted)
+            {
+                var account = caller + (Callers * Random.Shared.Next(20));
+                var amount = Interlocked.Increment(ref _lastAmount);
+                failed += await CallAsync(HttpMethod.Post, node, account, $"/{amount}") ? 0 : 1;
+            }
+
+            return failed;
+        }
+    }
+
+    private async Task CheckAccountsAsync(int minEvents)
+    {
         foreach (var node in _nodes)
             await Eventually.TrueAsync(
                 async () => await _http.GetStringAsync(Url(node, "awake")) == "0",
@@ -45,8 +98,10 @@ public sealed class SampleTests(ITestOutputHelper output) : IAsyncDisposable
         var events = _acknowledged.Values.Sum(amounts => amounts.Length);
         var statements = new Dictionary<int, int[]>();
         await Eventually.TrueAsync(HasCaughtUpAsync, () => $"{events} deposits in the statements");
-        Assert.InRange(events, 3 * Accounts, _lastAmount);
-        Assert.All(_acknowledged, account => Assert.Equal(account.Value, statements[account.Key]));
+        Assert.InRange(events, minEvents, _lastAmount);
+        Assert.All(_acknowledged, account =>
+            Assert.Equal(account.Value, statements.GetValueOrDefault(account.Key, []))
+        );
         output.WriteLine($"{events} events were recovered and projected");
 
         async Task<bool> HasCaughtUpAsync()
@@ -92,7 +147,7 @@ public sealed class SampleTests(ITestOutputHelper output) : IAsyncDisposable
     {
         var program = Path.Combine(AppContext.BaseDirectory, "PersistentEntities.dll");
         _processes[node] = new TestProcess(
-            ["dotnet", program, "--node", $"{node}", "--port-offset", $"{_offset}"],
+            ["dotnet", program, "--node", $"{node}", "--port-offset", $"{_offset}", .. _arguments],
             directory: _directory.Path
         );
         return Eventually.TrueAsync(
