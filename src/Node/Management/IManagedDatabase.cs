@@ -14,8 +14,8 @@ internal interface IManagedDatabase
     /// <summary>The node of this process; null if it has none.</summary>
     TikvNode? Node { get; }
 
-    /// <summary>Returns the options of the console's clients; null if the node has no client ports.</summary>
-    TikvClientOptions? GetClientOptions();
+    /// <summary>Returns the options of the console's clients.</summary>
+    TikvClientOptions GetClientOptions();
 
     /// <returns>Whether this process can serve, and the details as JSON.</returns>
     Task<(bool IsReady, string Json)> CheckReadinessAsync();

@@ -27,12 +27,16 @@ internal sealed partial class ManagedClient(TikvClient? client, TikvNode? testNo
             "the application has neither a client nor a node: call AddTikvClient, AddTikvNode or WithTikv"
         );
 
-    public TikvClientOptions? GetClientOptions()
+    public TikvClientOptions GetClientOptions()
     {
         var options = Client.Connection.Environment.Options;
         // The options of a redirected client have only a placeholder for its endpoint.
-        if (testNode is not null && new ManagedNode(testNode).GetClientOptions() is { } ofNode)
-            return ofNode with { Keyspace = options.Keyspace, TestClock = options.TestClock };
+        if (testNode is not null)
+            return new ManagedNode(testNode).GetClientOptions() with
+            {
+                Keyspace = options.Keyspace,
+                TestClock = options.TestClock,
+            };
         // The client may know more of PD's members than its options name.
         var endpoints = string.Join(',', Client.Connection.Pd.Addresses);
         // Each refresh of a page has clients of its own, whose connections would fill the application's log.

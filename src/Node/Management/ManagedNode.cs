@@ -1,7 +1,9 @@
 using System.Text.Json;
 using Akka.Event;
 using Microsoft.AspNetCore.Http;
+using TiKvActors.ActorProtocol.Calls;
 using TiKvActors.Actors.Membership;
+using TiKvActors.Actors.Network;
 using TiKvActors.Client;
 using TiKvActors.Node.Lifecycle;
 using TiKvActors.Protocol;
@@ -15,9 +17,13 @@ internal sealed class ManagedNode(TikvNode node) : IManagedDatabase
     public TikvNode Node => node;
 
     // A certificate has the name by which others know the node, which may not be that of the listening address.
-    public TikvClientOptions? GetClientOptions() =>
+    public TikvClientOptions GetClientOptions() =>
         node.Ports is not { } ports
-            ? null
+            ? new TikvClientOptions
+            {
+                Endpoints = AkkaCluster.Get(node.System).SelfAddress.HostAndPort(),
+                Carrier = new ActorConnector(() => node.System),
+            }
             : new TikvClientOptions
             {
                 Endpoints = node.Tls is null ? ports.PdAddress : ports.Advertised.Pd,

@@ -6,8 +6,8 @@ namespace TiKvActors.WebConsole.Cluster;
 /// <summary>What the console needs from its process. The delegates may be called on any thread.</summary>
 public sealed record ConsoleOptions
 {
-    /// <summary>Returns the options of the console's clients; null if its node has no client ports.</summary>
-    public required Func<TikvClientOptions?> Client { get; init; }
+    /// <summary>Returns the options of the console's clients.</summary>
+    public required Func<TikvClientOptions> Client { get; init; }
 
     /// <summary>Whether this process has a node, which the clients then ask. Otherwise they ask any node.</summary>
     public required bool HasNode { get; init; }

@@ -54,12 +54,7 @@ public sealed class ConsoleRequest : IAsyncDisposable
 
     internal UserKeyConverter Keys => _cache.Keys;
 
-    private TikvClientOptions ClientOptions =>
-        _clientOptions ??= Options.Client()
-            ?? throw new HttpErrorException(
-                "The console needs this node's client ports, which are not open (tikv.grpc.enabled).",
-                StatusCodes.Status503ServiceUnavailable
-            );
+    private TikvClientOptions ClientOptions => _clientOptions ??= Options.Client();
 
     public async ValueTask DisposeAsync()
     {
@@ -74,7 +69,6 @@ public sealed class ConsoleRequest : IAsyncDisposable
     internal static string PathOf(HttpRequest request) => request.Path.Value is ['/', .. var rest] ? rest : "";
 
     /// <param name="scansValues">If true, scans have small pages, because a value can have megabytes.</param>
-    /// <exception cref="HttpErrorException">The node has no client ports.</exception>
     internal TikvClient Client(string? keyspace = null, bool scansValues = true)
     {
         if (_clients.TryGetValue((keyspace, scansValues), out var client))

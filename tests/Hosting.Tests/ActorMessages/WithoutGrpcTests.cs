@@ -10,7 +10,7 @@ namespace TiKvActors.Hosting.Tests.ActorMessages;
 [Trait("Tier", "Full")]
 public sealed class WithoutGrpcTests(ITestOutputHelper print) : IAsyncDisposable
 {
-    private readonly ServerCluster _cluster = new(3, print) { Settings = "--no-grpc" };
+    private readonly ServerCluster _cluster = new(3, print) { Settings = "--no-grpc", HasManagement = true };
     private readonly TestClients _clients = new();
 
     private string[] Nodes => [.. Enumerable.Range(0, 3).Select(_cluster.AddressOf)];
@@ -22,12 +22,13 @@ public sealed class WithoutGrpcTests(ITestOutputHelper print) : IAsyncDisposable
     }
 
     [Fact]
-    public async Task Clients_sessions_and_a_node_with_the_role_client_work_and_outlast_PDs_node()
+    public async Task Clients_sessions_the_console_and_a_node_with_the_role_client_work_and_outlast_PDs_node()
     {
         await _cluster.StartAsync(0, 1, 2);
         var system = _clients.StartSystem();
         var client = _clients.ByActors(string.Join(',', Nodes), system);
         await TransportTests.UseEverythingAsync(client);
+        Assert.Contains("Reported by", (await _cluster.GetAsync("/stores")).Text);
 
         await client.Admin.Keyspaces.CreateAsync("member");
         using var application = new TestApplication();

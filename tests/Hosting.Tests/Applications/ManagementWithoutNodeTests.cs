@@ -11,10 +11,16 @@ namespace TiKvActors.Hosting.Tests.Applications;
 [Collection<SharedPlayground>]
 public sealed class ManagementWithoutNodeTests(SharedPlayground cluster)
 {
-    [Fact]
-    public async Task Endpoints_reach_the_database_through_the_client()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Endpoints_reach_the_database_through_the_client(bool sendsActorMessages)
     {
-        await using var app = await ManagedApplication.StartAsync(services => services.AddTikvClient(cluster.Endpoint));
+        await using var app = await ManagedApplication.StartAsync(services =>
+            _ = sendsActorMessages
+                ? services.AddTikvClient(cluster.ActorAddress, client => client.UseActorMessages())
+                : services.AddTikvClient(cluster.Endpoint)
+        );
 
         await app.ExpectAsync("GET /tikv/alive", 200, "alive");
         await app.ExpectAsync("GET /tikv/ready", 200, "\"ready\":true");
