@@ -94,8 +94,8 @@ public sealed class PdIncarnationTests : IAsyncDisposable
     {
         var first = _group.Nodes[0].StartPd();
         var header = new RequestHeader { ClusterId = await first.ClusterIdAsync() };
-        for (var store = 1ul; store <= 3; store++)
-            await first.RegisterAsync(header.ClusterId, store);
+        // With more stores, PD would soon raise the replica count, and reports would wait behind that event.
+        await first.RegisterAsync(header.ClusterId, 1);
         var bootstrap = await first.AskPdAsync<IsBootstrappedResponse>(new IsBootstrappedRequest { Header = header });
         var region = bootstrap.FirstRegion.Clone();
         // Every tenth event makes a snapshot due, and the report that finds it due waits for the journal.
