@@ -28,7 +28,7 @@ public sealed class WithoutGrpcTests(ITestOutputHelper print) : IAsyncDisposable
         var system = _clients.StartSystem();
         var client = _clients.ByActors(string.Join(',', Nodes), system);
         await TransportTests.UseEverythingAsync(client);
-        Assert.Contains("Reported by", (await _cluster.GetAsync("/stores")).Text);
+        Assert.Contains("balance-leader", (await _cluster.GetAsync("/stores")).Text);
 
         await client.Admin.Keyspaces.CreateAsync("member");
         using var application = new TestApplication();

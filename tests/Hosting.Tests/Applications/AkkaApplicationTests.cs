@@ -27,6 +27,7 @@ public sealed class AkkaApplicationTests : IDisposable
 {
     private const string Hocon = """
         akka.loglevel = ERROR
+        akka.extensions = ["Akka.Cluster.Tools.PublishSubscribe.DistributedPubSubExtensionProvider, Akka.Cluster.Tools"]
         akka.actor {
           serializers.hyperion = "Akka.Serialization.HyperionSerializer, Akka.Serialization.Hyperion"
           serialization-bindings { "TiKvActors.Hosting.Tests.Applications.AkkaApplicationTests+Payment, Hosting.Tests" = hyperion }
@@ -49,6 +50,7 @@ public sealed class AkkaApplicationTests : IDisposable
         Assert.Contains("Payment by HyperionSerializer: 2", without);
         Assert.Contains("journal: ledger Order #sales, ledger Payment #sales", without);
         Assert.Contains("resolver: keep-oldest", without);
+        Assert.Contains("own extension: True", without);
 
         Assert.Equal(without, await RunShopAsync(_ => { }, akka => akka.WithTikv(_application.Place), UseNodeAsync));
         Assert.Equal(
@@ -176,9 +178,10 @@ public sealed class AkkaApplicationTests : IDisposable
         seen.Add($"journal: {string.Join(", ", ShopJournal.Events)}");
         seen.Add($"resolver: {system.Settings.Config.GetString("akka.cluster.split-brain-resolver.active-strategy")}");
         seen.AddRange(cluster.State.Members.Select(m => $"{m.Address} {string.Join(',', m.Roles)}"));
-        seen.AddRange(
-            system.Settings.Config.Root.ToString().Split('\n').Select(line => line.Trim()).Order(StringComparer.Ordinal)
-        );
+        seen.Add($"own extension: {system.HasExtension<Akka.Cluster.Tools.PublishSubscribe.DistributedPubSub>()}");
+        // WithTikv adds the extension that delays shards.
+        var settings = system.Settings.Config.Root.ToString().Split('\n').Select(line => line.Trim());
+        seen.AddRange(settings.Where(line => !line.StartsWith("extensions :")).Order(StringComparer.Ordinal));
         await second.StopAsync();
         await first.StopAsync();
         return seen;
