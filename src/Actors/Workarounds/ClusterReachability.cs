@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using Akka.Cluster;
-using AkkaCluster = Akka.Cluster.Cluster;
 using TiKvActors.ActorProtocol.Workarounds;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Workarounds;
 
