@@ -12,6 +12,9 @@ using TiKvActors.Persistence;
 
 var builder = WebApplication.CreateBuilder(args);
 builder.Logging.SetMinimumLevel(LogLevel.Warning).AddFilter("Microsoft.Hosting", LogLevel.Information);
+
+// Without a node, the console writes its audit here.
+builder.Logging.AddFilter("TiKvActors.Management", LogLevel.Information);
 int[] nodes = [1, 2, 3];
 var self = builder.Configuration.GetValue("node", 1);
 var offset = builder.Configuration.GetValue("port-offset", 0);
