@@ -58,7 +58,11 @@ public sealed class SampleTests(ITestOutputHelper output) : IAsyncDisposable
     private async Task ReplaceAsync(int node, bool isKilled)
     {
         if (!isKilled)
+        {
             Assert.Equal(0, await _processes[node].TerminateAsync());
+            Assert.DoesNotContain("the client is closed", _processes[node].Output);
+        }
+
         await StopAsync(node);
         await StartAsync(node);
     }

@@ -32,8 +32,15 @@ public sealed class SharedCluster : IAsyncLifetime, ICollectionFixture<SharedClu
         var setup = BootstrapSetup
             .Create()
             .WithConfig(remoting.WithFallback(ConfigOf(connectionString: "", keyPrefix)))
-            .And(new TikvClientSetup(system => new TikvClient(node, new TikvClientOptions().UseActorMessages(system))));
+            .And(new TikvClientSetup(Connect));
         return ActorSystem.Create("remote", setup);
+
+        TikvClient Connect(ActorSystem system)
+        {
+            var client = new TikvClient(node, new TikvClientOptions().UseActorMessages(system));
+            system.RegisterOnTermination(client.Dispose);
+            return client;
+        }
     }
 
     /// <summary>Starts an application with an empty journal.</summary>

@@ -127,7 +127,8 @@ internal sealed class OwnServers : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        // This closes the actor client, too.
+        if (_actorClient is not null)
+            await _actorClient.DisposeAsync();
         if (_actors is not null)
             await _actors.Terminate();
         if (_client is not null)

@@ -20,16 +20,25 @@ internal sealed class ActorConnector(Func<ActorSystem> getSystem) : ICallCarrier
     private static readonly TimeSpan _maxSilence = TimeSpan.FromSeconds(10);
 
     private readonly ConcurrentDictionary<Address, long> _silentSince = new();
+    private readonly ConcurrentDictionary<CallConnection, bool> _connections = new();
     private volatile Address? _ownAddress;
 
     public string ConnectionAdvice =>
-        "are these the actor ports of running nodes of this release, with each host spelled as its node spells it?"
+        "are these the actor ports of running nodes of this release, with each host spelled as its node spells it? "
+        + "If they use TLS, the client needs Tls options with a node's certificate."
         + (_ownAddress is { } own ? $" The nodes must also reach this client at {own.Host}:{own.Port}" : "");
 
     public HttpMessageHandler Connect(string address, TimeSpan timeout) =>
         new ActorCallHandler(() => OpenAsync(address, timeout));
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+
+    /// <summary>Closes the open connections. Later calls open new ones.</summary>
+    public void CloseAll(string reason)
+    {
+        foreach (var connection in _connections.Keys)
+            connection.Close(reason);
+    }
 
     private async Task<CallConnection> OpenAsync(string address, TimeSpan timeout)
     {
@@ -49,6 +58,7 @@ internal sealed class ActorConnector(Func<ActorSystem> getSystem) : ICallCarrier
             throw new IOException($"the actor system {system.Name} has terminated");
         }
 
+        _ = TrackAsync(client.Connection);
         Task outcome = Task.WhenAny(client.Accepted.Task, client.Connection.Closed).WaitAsync(timeout);
         await outcome.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (outcome.IsCompletedSuccessfully)
@@ -66,6 +76,13 @@ internal sealed class ActorConnector(Func<ActorSystem> getSystem) : ICallCarrier
         return client.Connection.Closed.IsCompleted
             ? throw await client.Connection.Closed.ConfigureAwait(false)
             : client.Connection;
+    }
+
+    private async Task TrackAsync(CallConnection connection)
+    {
+        _connections[connection] = true;
+        await connection.Closed.ConfigureAwait(false);
+        _connections.TryRemove(connection, out _);
     }
 
     /// <summary>

@@ -60,7 +60,7 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     internal TikvClient(TikvClientOptions options, Func<TikvClientOptions, ITransport> startTransport)
     {
         options = options.Copy();
-        _ownCarrier = options.Carrier is null ? options.CreateCarrier?.Invoke(options, this) : null;
+        _ownCarrier = options.Carrier is null ? options.CreateCarrier?.Invoke(options) : null;
         Connection = new ClusterConnection(options with { Carrier = options.Carrier ?? _ownCarrier }, startTransport);
         TxnContext = new TxnContext(Connection);
         Raw = new RawClient(Connection);

@@ -75,20 +75,21 @@ public sealed class TransportTests(SharedPlayground cluster) : IAsyncDisposable
         Assert.True(value.AsSpan().SequenceEqual(Assert.Single(watch.Changes).Value.Span));
     }
 
-    [Fact]
-    public async Task Client_releases_its_locks_and_closes_when_the_actor_system_terminates()
+    [Theory]
+    [InlineData("on")]
+    [InlineData("off")]
+    public async Task Transaction_and_watch_outlive_the_actor_system(string isCoordinated)
     {
-        var system = _clients.StartSystem();
-        var client = _clients.ByActors($"{cluster.ActorAddress},lockTtl=1h", system);
-        var pessimistic = new TransactionOptions { Pessimistic = true };
-        var open = await client.Transactions.BeginAsync(pessimistic);
-        await open.LockAsync("terminated");
+        var system = _clients.StartSystem($"akka.coordinated-shutdown.run-by-actor-system-terminate = {isCoordinated}");
+        var client = _clients.ByActors(cluster.ActorAddress, system);
+        await using var watch = await TestWatch.BeginAsync(client, new(), KeyRange.Key("terminated"));
+        await using var open = await client.Transactions.BeginAsync(new TransactionOptions { Pessimistic = true });
+        await open.PutAsync("terminated", isCoordinated);
 
         await system.Terminate();
 
-        await Assert.ThrowsAsync<ObjectDisposedException>(() => client.Raw.GetAsync("terminated"));
-        await using var next = await cluster.Client.Transactions.BeginAsync(pessimistic);
-        await next.LockAsync("terminated", TimeSpan.Zero);
+        await open.CommitAsync();
+        Assert.Equal([$"Put terminated {isCoordinated}"], await watch.CatchUpAsync(client));
     }
 
     [Theory]

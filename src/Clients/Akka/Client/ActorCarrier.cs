@@ -10,10 +10,12 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client;
 
-/// <summary>Carries a client's calls in an actor system, which it chooses at the first connection.</summary>
+/// <summary>
+/// Carries a client's calls in an actor system, which it chooses at the first connection. It moves to a system of its
+/// own when the application's terminates, because Akka does that on SIGTERM, before the host has stopped its services.
+/// </summary>
 internal sealed class ActorCarrier : ICallCarrier
 {
-    private readonly TikvClient _client;
     private readonly TikvClientOptions _options;
     private readonly ActorSystem? _application;
     private readonly DnsEndPoint? _ownAddress;
@@ -21,12 +23,12 @@ internal sealed class ActorCarrier : ICallCarrier
     private readonly Lock _gate = new();
     private ActorSystem? _system;
     private OwnActorSystem? _own;
+    private bool _isApplicationStopping;
     private bool _isDisposed;
 
     /// <inheritdoc cref="TikvActorMessages.UseActorMessages" path="/param"/>
-    public ActorCarrier(TikvClient client, TikvClientOptions options, ActorSystem? system, DnsEndPoint? ownAddress)
+    public ActorCarrier(TikvClientOptions options, ActorSystem? system, DnsEndPoint? ownAddress)
     {
-        _client = client;
         _options = options;
         _application = system;
         _ownAddress = ownAddress;
@@ -47,15 +49,19 @@ internal sealed class ActorCarrier : ICallCarrier
     }
 
     /// <returns>The host at which other systems reach this one; null if none.</returns>
-    private static string? HostOf(ExtendedActorSystem? system) =>
-        system?.Provider.DefaultAddress.Host is { } host and not ("0.0.0.0" or "[::]") ? host : null;
+    private static string? HostOf(ActorSystem? system) =>
+        ((ExtendedActorSystem?)system)?.Provider.DefaultAddress.Host is { } host and not ("0.0.0.0" or "[::]")
+            ? host
+            : null;
 
     private ActorSystem GetSystem()
     {
         lock (_gate)
         {
-            ObjectDisposedException.ThrowIf(_isDisposed, _client);
-            return _system ??= ChooseSystem();
+            ObjectDisposedException.ThrowIf(_isDisposed, typeof(TikvClient));
+            _system ??= ChooseSystem();
+            var hasEnded = _isApplicationStopping || _system.WhenTerminated.IsCompleted;
+            return _system = hasEnded ? StartOwnSystem(_system) : _system;
         }
     }
 
@@ -63,19 +69,20 @@ internal sealed class ActorCarrier : ICallCarrier
     {
         var application = (ExtendedActorSystem?)(_application ?? _options.Services?.GetService<ActorSystem>());
         if (_ownAddress is not null || application is null || !CanReachNodes(application))
-        {
-            _own = new OwnActorSystem(_options, _ownAddress?.Host ?? HostOf(application), _ownAddress?.Port ?? 0);
-            return _own.System;
-        }
+            return StartOwnSystem(application);
 
         if (application.Serialization.FindSerializerForType(typeof(CallFrame)) is not ProtocolSerializer)
             application.Settings.InjectTopLevelFallback(TikvActorProtocol.Config);
-        // The client must remove its locks while it can still send messages.
         CoordinatedShutdown
             .Get(application)
-            .AddTask(CoordinatedShutdown.PhaseBeforeActorSystemTerminate, "tikv-client", CloseClientAsync);
+            .AddTask(CoordinatedShutdown.PhaseBeforeActorSystemTerminate, "tikv-client", LeaveApplication);
         return application;
     }
+
+    private ActorSystem StartOwnSystem(ActorSystem? application) =>
+        (
+            _own ??= new OwnActorSystem(_options, _ownAddress?.Host ?? HostOf(application), _ownAddress?.Port ?? 0)
+        ).System;
 
     /// <summary>
     /// Akka's own TLS won't do: it terminates a system if a node stops during a handshake. Nodes guard against that.
@@ -90,9 +97,11 @@ internal sealed class ActorCarrier : ICallCarrier
             && TikvActorProtocol.FindOtherSerializer(system) is null;
     }
 
-    private async Task<Done> CloseClientAsync()
+    private Task<Done> LeaveApplication()
     {
-        await _client.DisposeAsync().ConfigureAwait(false);
-        return Done.Instance;
+        lock (_gate)
+            _isApplicationStopping = true;
+        _connector.CloseAll("the client's actor system is stopping");
+        return Task.FromResult(Done.Instance);
     }
 }

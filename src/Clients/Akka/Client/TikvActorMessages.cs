@@ -9,8 +9,8 @@ public static class TikvActorMessages
     /// Makes a client send actor messages. Its endpoints are then the actor ports of nodes. Such a client is trusted
     /// like a node: no grants apply to it, and with <see cref="TikvClientOptions.Tls"/> it needs a node's certificate.
     /// <para>
-    /// The client uses the application's actor system if that has remoting and neither has TLS, and is then closed when
-    /// that system terminates. Otherwise it starts an actor system of its own. Nodes connect to that system's port.
+    /// The client uses the application's actor system if that has remoting and neither has TLS. Otherwise, and once that
+    /// system has terminated, it starts an actor system of its own. Nodes connect to that system's port.
     /// </para>
     /// </summary>
     /// <param name="options">The client's options.</param>
@@ -34,7 +34,7 @@ public static class TikvActorMessages
     {
         ArgumentNullException.ThrowIfNull(options);
         var address = ownAddress is null ? null : OwnActorSystem.ParseAddress(ownAddress);
-        options.CreateCarrier = (given, client) => new ActorCarrier(client, given, system, address);
+        options.CreateCarrier = given => new ActorCarrier(given, system, address);
         return options;
     }
 }

@@ -194,7 +194,7 @@ public sealed record TikvClientOptions : IBindableOptions
     internal Func<string?>? FindSocket { get; init; }
 
     /// <summary>Creates the <see cref="Carrier"/> of a client that sends actor messages; null for gRPC.</summary>
-    internal Func<TikvClientOptions, TikvClient, ICallCarrier>? CreateCarrier { get; set; }
+    internal Func<TikvClientOptions, ICallCarrier>? CreateCarrier { get; set; }
 
     /// <summary>Null for gRPC. A client that is created from another one's options borrows its carrier.</summary>
     internal ICallCarrier? Carrier { get; init; }
