@@ -60,7 +60,7 @@ public sealed class SampleTests(ITestOutputHelper output) : IAsyncDisposable
         if (!isKilled)
         {
             Assert.Equal(0, await _processes[node].TerminateAsync());
-            Assert.DoesNotContain("the client is closed", _processes[node].Output);
+            Assert.DoesNotContain("Could not release the lock", _processes[node].Output);
         }
 
         await StopAsync(node);
