@@ -285,7 +285,7 @@ public sealed class DataEngineTests : IDisposable
         _store.Options = _store.Options with { Time = time };
         var data = _store.Reopen().Data;
         var file = Path.Combine(_store.Directory, "rows.sst");
-        using (var writer = EngineOptions.NewSstWriter())
+        using (var writer = EngineOptions.NewSstWriter(ColumnFamily.Default))
         {
             writer.Open(file);
             writer.Put(Keys.Data(ColumnFamily.Default, "a"u8), "1"u8.ToArray());

@@ -68,6 +68,9 @@ public sealed class PinnedSnapshotsTests : IDisposable
             bool fillCache = true
         ) => throw new NotSupportedException();
 
+        public IForwardCursor OpenVersionCursor(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end) =>
+            throw new NotSupportedException();
+
         public RegionLocalState? ReadRegionState(ulong regionId) => null;
 
         public RaftApplyState? ReadApplyState(ulong regionId) => null;

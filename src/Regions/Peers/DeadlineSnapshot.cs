@@ -45,7 +45,13 @@ internal sealed class DeadlineSnapshot(
     )
     {
         Step();
-        return new Cursor(this, snapshot.OpenCursor(family, start, end, fillCache));
+        return new ScanCursor(this, snapshot.OpenCursor(family, start, end, fillCache));
+    }
+
+    public IForwardCursor OpenVersionCursor(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
+    {
+        Step();
+        return new Cursor<IForwardCursor>(this, snapshot.OpenVersionCursor(start, end));
     }
 
     public RegionLocalState? ReadRegionState(ulong regionId) => snapshot.ReadRegionState(regionId);
@@ -78,7 +84,19 @@ internal sealed class DeadlineSnapshot(
         return _valueBytes <= MaxValueBytes ? value : throw new ReadDeadlineException();
     }
 
-    private sealed class Cursor(DeadlineSnapshot owner, IRangeCursor cursor) : IRangeCursor
+    private sealed class ScanCursor(DeadlineSnapshot owner, IRangeCursor cursor)
+        : Cursor<IRangeCursor>(owner, cursor),
+            IRangeCursor
+    {
+        public void SeekToFirst() => Step().SeekToFirst();
+
+        public void SeekToLast() => Step().SeekToLast();
+
+        public void Prev() => Step().Prev();
+    }
+
+    private class Cursor<T>(DeadlineSnapshot owner, T cursor) : IForwardCursor
+        where T : IForwardCursor
     {
         private bool _hasMoved;
 
@@ -88,19 +106,13 @@ internal sealed class DeadlineSnapshot(
 
         public ReadOnlySpan<byte> Value => owner.Count(cursor.Value);
 
-        public void SeekToFirst() => Step().SeekToFirst();
-
-        public void SeekToLast() => Step().SeekToLast();
-
         public void Seek(ReadOnlySpan<byte> regionKey) => Step().Seek(regionKey);
 
         public void Next() => Step().Next();
 
-        public void Prev() => Step().Prev();
-
         public void Dispose() => cursor.Dispose();
 
-        private IRangeCursor Step()
+        protected T Step()
         {
             // Scanners position their cursor in their constructor, where nobody would dispose of it.
             if (_hasMoved)

@@ -9,7 +9,7 @@ using TiKvActors.Storage.Engines;
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
-/// The state of the data engine at one moment. Get is thread-safe; a <see cref="RangeCursor"/> is not. Dispose the
+/// The state of the data engine at one moment. Get is thread-safe; a cursor is not. Dispose the
 /// snapshot after all its cursors.
 /// </summary>
 internal sealed class DataSnapshot : IDataSnapshot
@@ -37,7 +37,7 @@ internal sealed class DataSnapshot : IDataSnapshot
     /// <summary>Null if the snapshot's reads never wait for the disk.</summary>
     internal ReadWatchdog? Watchdog => _onlyMemory ? null : _engine.Reads;
 
-    internal SnapshotReadOptions NewReadOptions() => new(_snapshot, _onlyMemory);
+    internal SnapshotReadOptions NewReadOptions(bool fillCache = true) => new(_snapshot, _onlyMemory, fillCache);
 
     /// <summary>Returns the value, or null if the key doesn't exist.</summary>
     public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> regionKey)
@@ -99,6 +99,13 @@ internal sealed class DataSnapshot : IDataSnapshot
         ReadOnlySpan<byte> end,
         bool fillCache
     ) => OpenCursor(family, start, end, fillCache);
+
+    /// <summary>Opens a <see cref="VersionCursor"/> for [start, end). An empty end means no upper bound.</summary>
+    public IForwardCursor OpenVersionCursor(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
+    {
+        ObjectDisposedException.ThrowIf(_disposed != 0, this);
+        return new VersionCursor(this, start, end);
+    }
 
     /// <inheritdoc cref="DataEngine.ReadRegionState"/>
     public RegionLocalState? ReadRegionState(ulong regionId) =>

@@ -100,6 +100,9 @@ internal interface IDataSnapshot : IDisposable
         bool fillCache = true
     );
 
+    /// <inheritdoc cref="DataSnapshot.OpenVersionCursor"/>
+    IForwardCursor OpenVersionCursor(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end);
+
     /// <inheritdoc cref="DataEngine.ReadRegionState"/>
     RegionLocalState? ReadRegionState(ulong regionId);
 
@@ -113,26 +116,30 @@ internal interface IDataSnapshot : IDisposable
     void Cache(ReadOnlySpan<byte> regionKey, CachedRecord record) { }
 }
 
-/// <inheritdoc cref="RangeCursor"/>
-internal interface IRangeCursor : IDisposable
+/// <summary>What both a <see cref="RangeCursor"/> and a <see cref="VersionCursor"/> can do.</summary>
+internal interface IForwardCursor : IDisposable
 {
-    /// <inheritdoc cref="RangeCursor.Valid"/>
+    /// <inheritdoc cref="EngineCursor.Valid"/>
     bool Valid { get; }
 
-    /// <inheritdoc cref="RangeCursor.Key"/>
+    /// <inheritdoc cref="EngineCursor.Key"/>
     ReadOnlySpan<byte> Key { get; }
 
-    /// <inheritdoc cref="RangeCursor.Value"/>
+    /// <inheritdoc cref="EngineCursor.Value"/>
     ReadOnlySpan<byte> Value { get; }
 
-    void SeekToFirst();
-
-    void SeekToLast();
-
-    /// <inheritdoc cref="RangeCursor.Seek"/>
+    /// <inheritdoc cref="EngineCursor.Seek"/>
     void Seek(ReadOnlySpan<byte> regionKey);
 
     void Next();
+}
+
+/// <inheritdoc cref="RangeCursor"/>
+internal interface IRangeCursor : IForwardCursor
+{
+    void SeekToFirst();
+
+    void SeekToLast();
 
     void Prev();
 }

@@ -23,9 +23,11 @@ internal sealed unsafe class SnapshotReadOptions : ReadOptions, IDisposable
     private byte* _bounds;
 
     /// <param name="onlyMemory">Makes a read fail if it would need the disk, or take long.</param>
-    public SnapshotReadOptions(Snapshot snapshot, bool onlyMemory)
+    public SnapshotReadOptions(Snapshot snapshot, bool onlyMemory, bool fillCache)
     {
-        SetSnapshot(snapshot);
+        SetSnapshot(snapshot).SetFillCache(fillCache);
+        // Otherwise an iterator in the write CF would be in prefix mode, and skip rows.
+        SetTotalOrderSeek(true);
         if (!onlyMemory)
             return;
         SetReadTier(BlockCacheTier);

@@ -74,7 +74,7 @@ internal sealed class StagingDisk(string root, DataEngine engine, EngineSettings
     {
         // PD moves regions away from a full store. Their snapshots must not use up its reserve.
         var fullBytes = Math.Min(settings.SstFileBytes, DiskSpace.FreeBytes(root) / 64);
-        var writer = EngineOptions.NewSstWriter();
+        var writer = EngineOptions.NewSstWriter(family);
         try
         {
             using var path = new NativePaths(PathOf(folder, name));

@@ -75,9 +75,12 @@ internal static class EngineOptions
     public static int MaxOpenSstFiles(EngineSettings settings) =>
         settings.MaxOpenFiles < 0 ? int.MaxValue : Math.Max(settings.MaxOpenFiles, 20) - 10;
 
-    public static ColumnFamilyOptions Family(EngineSettings settings, SharedBlockCache cache) =>
-        new ColumnFamilyOptions()
-            .SetBlockBasedTableFactory(Table().SetBlockCache(cache.Cache))
+    public static ColumnFamilyOptions Family(
+        EngineSettings settings,
+        SharedBlockCache cache,
+        ColumnFamily family = ColumnFamily.Default
+    ) =>
+        SstOptions(family, Table().SetBlockCache(cache.Cache))
             .SetTargetFileSizeBase((ulong)settings.SstFileBytes)
             .SetWriteBufferSize((ulong)settings.WriteBufferBytes)
             .SetMaxWriteBufferNumber(EngineSettings.MaxWriteBuffers)
@@ -103,12 +106,12 @@ internal static class EngineOptions
         var bufferBytes = (ulong)(share * settings.WriteBufferBytes);
         // Scans pass the tombstones of locks until a compaction drops them, and there are few locks to rewrite.
         var level0Files = family == ColumnFamily.Lock ? 1 : Level0FilesPerCompaction;
-        return Family(settings, cache)
+        return Family(settings, cache, family)
             .SetLevel0FileNumCompactionTrigger(level0Files)
             .SetWriteBufferSize(bufferBytes)
             // Each compaction of level 0 rewrites the whole base level, so that should be no larger than level 0.
             .SetMaxBytesForLevelBase(Level0FilesPerCompaction * bufferBytes)
-            .FilterWriteBuffers();
+            .FilterWriteBuffers(byWholeKeys: family != ColumnFamily.Write);
     }
 
     /// <summary>
@@ -163,8 +166,8 @@ internal static class EngineOptions
     /// <summary>
     /// Gives each write buffer a Bloom filter, so that a get doesn't search the buffers for a key in an SST file.
     /// </summary>
-    private static ColumnFamilyOptions FilterWriteBuffers(this ColumnFamilyOptions options) =>
-        options.Set("memtable_whole_key_filtering=true;memtable_prefix_bloom_size_ratio=0.01");
+    private static ColumnFamilyOptions FilterWriteBuffers(this ColumnFamilyOptions options, bool byWholeKeys) =>
+        options.Set($"memtable_whole_key_filtering={(byWholeKeys ? 1 : 0)};memtable_prefix_bloom_size_ratio=0.01");
 
     /// <summary>Sets options by name. RocksDB's C API doesn't have a function for each one.</summary>
     private static unsafe ColumnFamilyOptions Set(this ColumnFamilyOptions options, string assignments)
@@ -202,16 +205,23 @@ internal static class EngineOptions
     }
 
     /// <summary>Returns a writer of an SST file that is written outside an engine and then ingested.</summary>
-    public static SstFileWriter NewSstWriter()
+    public static SstFileWriter NewSstWriter(ColumnFamily family)
     {
         var environment = new EnvOptions();
         // Hand the file to disk chunk by chunk. One large sync at the end would delay the journal's syncs.
         Native.Instance.rocksdb_envoptions_set_bytes_per_sync(environment.Handle, BytesPerSync);
-        return new SstFileWriter(
-            environment,
-            new ColumnFamilyOptions().SetBlockBasedTableFactory(Table()).SetCompression(Compression.Lz4)
-        );
+        return new SstFileWriter(environment, SstOptions(family, Table()).SetCompression(Compression.Lz4));
     }
+
+    /// <summary>
+    /// Write records are found by seeks, for which a filter of whole keys is useless. So their filters hold prefixes.
+    /// </summary>
+    private static ColumnFamilyOptions SstOptions(ColumnFamily family, BlockBasedTableOptions table) =>
+        family == ColumnFamily.Write
+            ? new ColumnFamilyOptions()
+                .SetBlockBasedTableFactory(table.SetWholeKeyFiltering(false))
+                .SetPrefixExtractor(VersionPrefix.NewExtractor())
+            : new ColumnFamilyOptions().SetBlockBasedTableFactory(table);
 
     /// <summary>
     /// Indexes and filters are more than a hundredth of the data, so they belong in the block cache. They are

@@ -17,7 +17,11 @@ internal static class RocksDbExtensions
         byte[] start,
         byte[] end,
         ColumnFamilyHandle? family = null
-    ) => db.NewIterator(family, new ReadOptions().SetIterateLowerBound(start).SetIterateUpperBound(end));
+    ) =>
+        db.NewIterator(
+            family,
+            new ReadOptions().SetTotalOrderSeek(true).SetIterateLowerBound(start).SetIterateUpperBound(end)
+        );
 
     /// <summary>
     /// Returns true if the iterator is at a key. Use it instead of <see cref="Iterator.Valid"/>, which mistakes a

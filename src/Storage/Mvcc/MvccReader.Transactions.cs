@@ -99,8 +99,9 @@ internal sealed partial class MvccReader
     /// </summary>
     public bool AnyWrites(ReadOnlySpan<byte> first, ReadOnlySpan<byte> last)
     {
-        var writes = Seek(first, ulong.MaxValue);
-        return writes.Valid && MvccKeys.RegionKeyOf(writes.Key).SequenceCompareTo(last) <= 0;
+        using var writes = snapshot.OpenCursor(ColumnFamily.Write, first, AfterVersionsOf(last));
+        writes.SeekToFirst();
+        return writes.Valid;
     }
 
     /// <summary>
@@ -259,7 +260,7 @@ internal sealed partial class MvccReader
         return Current(_writes, key);
     }
 
-    private static CommittedWrite? Current(IRangeCursor writes, ReadOnlySpan<byte> key) =>
+    private static CommittedWrite? Current(IForwardCursor writes, ReadOnlySpan<byte> key) =>
         VersionSeeker.IsAt(writes, key)
             ? new CommittedWrite(MvccKeys.TimestampOf(writes.Key), WriteRecord.Decode(writes.Key, writes.Value))
             : null;

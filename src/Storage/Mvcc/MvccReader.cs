@@ -22,7 +22,7 @@ internal sealed partial class MvccReader(
     IReadOnlyDictionary<ByteString, LockRecord>? memoryLocks = null
 ) : IDisposable
 {
-    private IRangeCursor? _writes;
+    private IForwardCursor? _writes;
 
     /// <summary>
     /// The first and last key that the caller will read; null if unknown. With bounds, the reader never passes rows
@@ -185,16 +185,14 @@ internal sealed partial class MvccReader(
 
     public void Dispose() => _writes?.Dispose();
 
-    private IRangeCursor Seek(ReadOnlySpan<byte> key, ulong timestamp)
+    private IForwardCursor Seek(ReadOnlySpan<byte> key, ulong timestamp)
     {
         _writes ??= Bounds is { } bounds
-            ? snapshot.OpenCursor(
-                ColumnFamily.Write,
-                bounds.First.Span,
-                [.. MvccKeys.Versioned(bounds.Last.Span, 0), 0]
-            )
-            : snapshot.OpenCursor(ColumnFamily.Write, [], []);
+            ? snapshot.OpenVersionCursor(bounds.First.Span, AfterVersionsOf(bounds.Last.Span))
+            : snapshot.OpenVersionCursor([], []);
         _writes.Seek(MvccKeys.Versioned(key, timestamp));
         return _writes;
     }
+
+    private static byte[] AfterVersionsOf(ReadOnlySpan<byte> key) => [.. MvccKeys.Versioned(key, 0), 0];
 }

@@ -23,7 +23,7 @@ internal sealed class ReadConflictScanner(
     private readonly MvccReader _locks = new(snapshot);
 
     /// <summary>The cursor for single keys, which has no bounds.</summary>
-    private IRangeCursor? _writes;
+    private IForwardCursor? _writes;
     private int _keysPassed;
 
     /// <summary>The first key that was not searched, because of <c>maxKeys</c>; null if none.</summary>
@@ -34,7 +34,7 @@ internal sealed class ReadConflictScanner(
     {
         if (_locks.ReadLock(key.Span) is { } found && MayBecomeChange(found))
             return Locked(key, found);
-        _writes ??= snapshot.OpenCursor(ColumnFamily.Write, [], []);
+        _writes ??= snapshot.OpenVersionCursor([], []);
         _writes.Seek(MvccKeys.Versioned(key.Span, ulong.MaxValue));
         return FindChange(_writes, key.Span);
     }
@@ -90,7 +90,7 @@ internal sealed class ReadConflictScanner(
     }
 
     /// <param name="writes">At the key's newest record, or after the key.</param>
-    private KeyError? FindChange(IRangeCursor writes, ReadOnlySpan<byte> key)
+    private KeyError? FindChange(IForwardCursor writes, ReadOnlySpan<byte> key)
     {
         for (; VersionSeeker.IsAt(writes, key) && MvccKeys.TimestampOf(writes.Key) > startTs; writes.Next())
         {

@@ -8,7 +8,7 @@ internal static class VersionSeeker
     /// <summary>A seek costs about as much as this many steps.</summary>
     public const int MaxSteps = 8;
 
-    public static bool IsAt(IRangeCursor writes, ReadOnlySpan<byte> key) =>
+    public static bool IsAt(IForwardCursor writes, ReadOnlySpan<byte> key) =>
         writes.Valid && MvccKeys.IsVersionOf(writes.Key, key);
 
     /// <summary>Moves from a record of the key to the key's newest record that is not above the timestamp.</summary>
@@ -34,7 +34,7 @@ internal static class VersionSeeker
     /// </summary>
     /// <param name="put">Valid until the cursor moves.</param>
     /// <returns>False if these readers see no value.</returns>
-    public static bool MoveToPut(IRangeCursor writes, ReadOnlySpan<byte> key, ulong timestamp, out WriteRef put)
+    public static bool MoveToPut(IForwardCursor writes, ReadOnlySpan<byte> key, ulong timestamp, out WriteRef put)
     {
         do
         {

@@ -71,7 +71,7 @@ internal static class RowWriter
     /// <summary>Adds the row as a region snapshot does. This uses up a sequence number that is in no log.</summary>
     private static void Ingest(DataEngine data, string file, ulong index)
     {
-        using (var writer = EngineOptions.NewSstWriter())
+        using (var writer = EngineOptions.NewSstWriter(FamilyOf(index)))
         {
             writer.Open(file);
             writer.Put(Keys.Data(FamilyOf(index), KeyOf(0)), "overlaps the other rows"u8.ToArray());

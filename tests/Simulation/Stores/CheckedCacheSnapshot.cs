@@ -45,6 +45,9 @@ internal sealed class CheckedCacheSnapshot(DataState state, SimEngine engine, St
         bool fillCache
     ) => _rows.OpenCursor(family, start, end, fillCache);
 
+    public IForwardCursor OpenVersionCursor(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end) =>
+        _rows.OpenVersionCursor(start, end);
+
     public RegionLocalState? ReadRegionState(ulong regionId) => _rows.ReadRegionState(regionId);
 
     public RaftApplyState? ReadApplyState(ulong regionId) => _rows.ReadApplyState(regionId);

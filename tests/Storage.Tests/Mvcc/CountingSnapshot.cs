@@ -23,7 +23,13 @@ internal sealed class CountingSnapshot(IDataSnapshot inner) : IDataSnapshot
     )
     {
         OpenCursors++;
-        return new Cursor(this, inner.OpenCursor(family, start, end, fillCache));
+        return new ScanCursor(this, inner.OpenCursor(family, start, end, fillCache));
+    }
+
+    public IForwardCursor OpenVersionCursor(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
+    {
+        OpenCursors++;
+        return new Cursor<IForwardCursor>(this, inner.OpenVersionCursor(start, end));
     }
 
     public RegionLocalState? ReadRegionState(ulong regionId) => inner.ReadRegionState(regionId);
@@ -32,7 +38,19 @@ internal sealed class CountingSnapshot(IDataSnapshot inner) : IDataSnapshot
 
     public void Dispose() => inner.Dispose();
 
-    private sealed class Cursor(CountingSnapshot owner, IRangeCursor inner) : IRangeCursor
+    private sealed class ScanCursor(CountingSnapshot owner, IRangeCursor inner)
+        : Cursor<IRangeCursor>(owner, inner),
+            IRangeCursor
+    {
+        public void SeekToFirst() => Moved().SeekToFirst();
+
+        public void SeekToLast() => Moved().SeekToLast();
+
+        public void Prev() => Moved().Prev();
+    }
+
+    private class Cursor<T>(CountingSnapshot owner, T inner) : IForwardCursor
+        where T : IForwardCursor
     {
         public bool Valid => inner.Valid;
 
@@ -43,15 +61,9 @@ internal sealed class CountingSnapshot(IDataSnapshot inner) : IDataSnapshot
 
         public ReadOnlySpan<byte> Value => inner.Value;
 
-        public void SeekToFirst() => Moved().SeekToFirst();
-
-        public void SeekToLast() => Moved().SeekToLast();
-
         public void Seek(ReadOnlySpan<byte> regionKey) => Moved().Seek(regionKey);
 
         public void Next() => Moved().Next();
-
-        public void Prev() => Moved().Prev();
 
         public void Dispose()
         {
@@ -59,7 +71,7 @@ internal sealed class CountingSnapshot(IDataSnapshot inner) : IDataSnapshot
             inner.Dispose();
         }
 
-        private IRangeCursor Moved()
+        protected T Moved()
         {
             owner.Moves++;
             return owner.Moves <= owner.ReadableMoves ? inner : throw new IOException("a block cannot be read");
