@@ -298,7 +298,7 @@ public sealed class DataEngineTests : IDisposable
                 time.Pass(TimeSpan.FromHours(1));
         });
         await time.Flies;
-        data.Ingest(ColumnFamily.Default, file);
+        data.Ingest(ColumnFamily.Default, new(), file);
         await end.CancelAsync();
         await hours;
         Assert.False(data.Failed.IsCompleted);

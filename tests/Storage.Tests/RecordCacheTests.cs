@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
 using TiKvActors.Storage.Caching;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
@@ -122,13 +123,26 @@ public sealed class RecordCacheTests : IDisposable
         for (var i = 0; i < ranges; i++)
         {
             var rows = new ChangedRows();
-            rows.AddRange(ColumnFamily.Write, coversKey && i == 0 ? Key(1) : Key(2), Key(3));
+            rows.AddRange(ColumnFamily.Write, coversKey && i == 0 ? Key(1) : Key(2), Key(3 + i));
             cache.BeginChange(rows).Dispose();
             if (!coversKey)
                 Assert.NotNull(cache.Find(Key(1), cache.Stamp));
         }
 
         Assert.Equal(coversKey, cache.Find(Key(1), cache.Stamp) is null);
+    }
+
+    [Fact]
+    public void Ingestions_empty_only_their_range_however_many_they_are()
+    {
+        Ingest(Key(1), timestamp: 10);
+        using (var snapshot = Engine.NewSnapshot())
+            Compare(snapshot, Key(1), new ReadView(ReadView.Latest));
+
+        for (var timestamp = 20ul; timestamp < 90; timestamp++)
+            Ingest(Key(2), timestamp);
+
+        Assert.NotNull(Engine.Records.Find(Key(1), Engine.Records.Stamp));
     }
 
     [Fact]
@@ -251,7 +265,12 @@ public sealed class RecordCacheTests : IDisposable
             file.Finish();
         }
 
-        Engine.Staging.Disk.Ingest(folder, ["rows.sst"], ColumnFamily.Write);
+        var region = new Region
+        {
+            StartKey = ByteString.CopyFrom(key),
+            EndKey = ByteString.CopyFrom(MvccKeys.EndOf(key)),
+        };
+        Engine.Staging.Disk.Ingest(folder, ["rows.sst"], ColumnFamily.Write, region);
     }
 
     private delegate void PutRow(ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value);

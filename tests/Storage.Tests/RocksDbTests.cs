@@ -102,7 +102,7 @@ public sealed class RocksDbTests : IDisposable
         using var batch = Data.NewBatch();
         Assert.StartsWith("NotFound", Assert.Throws<RocksDbException>(batch.RollbackToSavePoint).Message);
         error = Assert.Throws<RocksDbException>(() =>
-            Data.Ingest(ColumnFamily.Default, Path.Combine(_store.Directory, "größer.sst"))
+            Data.Ingest(ColumnFamily.Default, new(), Path.Combine(_store.Directory, "größer.sst"))
         );
         Assert.Contains("größer.sst: No such file or directory", error.Message);
     }
@@ -248,7 +248,7 @@ public sealed class RocksDbTests : IDisposable
         var error = Assert.Throws<RocksDbException>(() => staged.Put(ColumnFamily.Write, "b"u8, "2"u8));
         Assert.StartsWith("Invalid argument: Keys must be added in strict ascending order", error.Message);
         staged.Complete();
-        engines.Data.Staging.Ingest(folder);
+        engines.Data.Staging.Ingest(folder, new());
         using var snapshot = engines.Data.NewSnapshot();
         Assert.Equal("1", Text(snapshot.Get(ColumnFamily.Write, "a"u8)));
         Assert.Equal("", Text(snapshot.Get(ColumnFamily.Write, "b"u8)));

@@ -321,7 +321,7 @@ public sealed class VersionCursorTests : IDisposable
             file.Finish();
         }
 
-        Engine.Staging.Disk.Ingest(folder, ["rows.sst"], ColumnFamily.Write);
+        Engine.Staging.Disk.Ingest(folder, ["rows.sst"], ColumnFamily.Write, new());
     }
 
     /// <summary>Opens the write CF with filters of whole keys, and without a prefix extractor.</summary>

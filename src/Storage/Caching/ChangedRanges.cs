@@ -27,10 +27,16 @@ internal sealed class ChangedRanges
     public long Newest => _ranges.Length == 0 ? 0 : _ranges[^1].Number;
 
     /// <param name="number">Must not be below <see cref="Newest"/>.</param>
-    public ChangedRanges With(byte[] start, byte[] end, long number) =>
-        _ranges.Length < MaxRanges
-            ? new([.. _ranges, (start, end, number)], _forgotten)
-            : new([.. _ranges[1..], (start, end, number)], _ranges[0].Number);
+    public ChangedRanges With(byte[] start, byte[] end, long number)
+    {
+        // A snapshot deletes and ingests the same range in each family. Only the newest change needs a place.
+        var others = Array.FindAll(_ranges, range =>
+            !range.Start.SequenceEqual(start) || !range.End.SequenceEqual(end)
+        );
+        return others.Length < MaxRanges
+            ? new([.. others, (start, end, number)], _forgotten)
+            : new([.. others[1..], (start, end, number)], others[0].Number);
+    }
 
     /// <summary>Returns whether a change above the stamp may have affected a version of the key.</summary>
     public bool MayAffect(ReadOnlySpan<byte> regionKey, long stamp)

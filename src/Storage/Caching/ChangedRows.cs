@@ -12,8 +12,13 @@ internal sealed class ChangedRows
     /// <summary>An empty end means no upper bound.</summary>
     public List<(byte[] Start, byte[] End)> Ranges { get; } = [];
 
-    /// <summary>Returns a change of all keys, for SST files whose keys the engine doesn't look at.</summary>
-    public static ChangedRows All() => new() { Ranges = { ([], []) } };
+    /// <summary>Returns a change of a region's range, for SST files whose keys the engine doesn't look at.</summary>
+    public static ChangedRows In(ColumnFamily family, Protocol.Metapb.Region region)
+    {
+        var rows = new ChangedRows();
+        rows.AddRange(family, region.StartKey.Span, region.EndKey.Span);
+        return rows;
+    }
 
     /// <summary>Adds a row that is put or deleted.</summary>
     public void Add(ColumnFamily family, ReadOnlySpan<byte> key)
@@ -24,9 +29,7 @@ internal sealed class ChangedRows
 
     public void AddRange(ColumnFamily family, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
     {
-        // Callers delete the same range from each family.
-        var isRepeated = Ranges is [.., var last] && start.SequenceEqual(last.Start) && end.SequenceEqual(last.End);
-        if (HasVersions(family) && !isRepeated)
+        if (HasVersions(family))
             Ranges.Add((start.ToArray(), end.ToArray()));
     }
 

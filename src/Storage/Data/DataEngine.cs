@@ -290,10 +290,11 @@ internal sealed partial class DataEngine : IDataEngine
     /// crash. The timeout for writes doesn't apply, because a large file takes long. Concurrent writes still detect a
     /// disk that hangs.
     /// </summary>
-    internal void Ingest(ColumnFamily family, params string[] files)
+    /// <param name="region">Its range must contain all rows of the files.</param>
+    internal void Ingest(ColumnFamily family, Protocol.Metapb.Region region, params string[] files)
     {
         using var paths = new NativePaths(files);
-        using var change = Records.BeginChange(ChangedRows.All());
+        using var change = Records.BeginChange(ChangedRows.In(family, region));
         Change(
             () =>
                 Native.Instance.rocksdb_ingest_external_file_cf(

@@ -64,7 +64,7 @@ internal static class SnapshotInstallation
         engine.Write(batch);
         engine.FailPoints.Hit(FailPoints.SnapshotCleared);
 
-        engine.Staging.Ingest(staged);
+        engine.Staging.Ingest(staged, region);
         engine.FailPoints.Hit(FailPoints.SnapshotIngested);
 
         batch.Clear();

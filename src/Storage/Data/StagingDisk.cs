@@ -88,8 +88,12 @@ internal sealed class StagingDisk(string root, DataEngine engine, EngineSettings
         }
     }
 
-    public void Ingest(StagingId folder, IEnumerable<string> names, ColumnFamily family) =>
-        engine.Ingest(family, [.. names.Select(name => PathOf(folder, name))]);
+    public void Ingest(
+        StagingId folder,
+        IEnumerable<string> names,
+        ColumnFamily family,
+        Protocol.Metapb.Region region
+    ) => engine.Ingest(family, region, [.. names.Select(name => PathOf(folder, name))]);
 
     private string PathOf(StagingId folder, string name = "") => Path.Combine(root, folder.ToString(), name);
 

@@ -30,7 +30,8 @@ internal interface IStagingDisk
     /// <summary>
     /// Adds the rows of SST files to the data engine in one durable step, over older rows. The files stay.
     /// </summary>
-    void Ingest(StagingId folder, IEnumerable<string> names, ColumnFamily family);
+    /// <param name="region">Its range must contain all rows of the files.</param>
+    void Ingest(StagingId folder, IEnumerable<string> names, ColumnFamily family, Protocol.Metapb.Region region);
 }
 
 /// <summary>Writes an SST file, from its beginning to its end. Not thread-safe.</summary>

@@ -76,15 +76,16 @@ internal sealed class Staging
     /// Checks all files of a directory, and then ingests them over older rows, values before the records that refer to
     /// them. The files stay, so that this can be retried after a crash.
     /// </summary>
+    /// <param name="region">Its range must contain all rows of the files.</param>
     /// <exception cref="DamagedFileException">A file is damaged or missing. Nothing was ingested.</exception>
-    public void Ingest(StagingId folder)
+    public void Ingest(StagingId folder, Protocol.Metapb.Region region)
     {
         var files = Check(folder);
         foreach (
             var family in files.GroupBy(file => FamilyOf(folder, file), file => file.Name).OrderBy(family => family.Key)
         )
         {
-            Disk.Ingest(folder, family, family.Key);
+            Disk.Ingest(folder, family, family.Key, region);
             FailPoints.Hit(FailPoints.FamilyIngested);
         }
     }

@@ -85,7 +85,7 @@ internal static class IngestionSteps
             PutOldRows(data);
         if (AppliedIndex(data) < FilesIndex)
         {
-            SstIngester.Ingest(data, _upload);
+            SstIngester.Ingest(data, _upload, _region);
             var ingestion = new AdminRequest { CmdType = AdminCmdType.IngestFiles };
             Apply(data, new RaftCmdRequest { AdminRequest = ingestion }, _files.ToByteString());
         }

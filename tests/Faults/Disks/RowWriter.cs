@@ -79,7 +79,7 @@ internal static class RowWriter
             writer.Finish();
         }
 
-        data.Ingest(FamilyOf(index), file);
+        data.Ingest(FamilyOf(index), new(), file);
         File.Delete(file);
     }
 

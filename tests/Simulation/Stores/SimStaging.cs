@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Runtime.InteropServices;
 using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Protocol.Rows;
 using TiKvActors.Storage;
@@ -64,7 +65,7 @@ internal sealed class SimStaging(DataDisk disk) : IStagingDisk
     public ISstWriter CreateTable(StagingId folder, string name, ColumnFamily family) =>
         new SstWriter(this, folder, name);
 
-    public void Ingest(StagingId folder, IEnumerable<string> names, ColumnFamily family)
+    public void Ingest(StagingId folder, IEnumerable<string> names, ColumnFamily family, Protocol.Metapb.Region region)
     {
         var rows = new List<KeyValue>();
         foreach (var name in names)
@@ -73,7 +74,10 @@ internal sealed class SimStaging(DataDisk disk) : IStagingDisk
                 rows.Add(new KeyValue { Key = ByteString.CopyFrom(row.Key), Value = ByteString.CopyFrom(row.Value) });
         }
 
-        using (Records?.BeginChange(ChangedRows.All()))
+        Check(rows.TrueForAll(row => KeyRanges.Contains(region, row.Key)), () =>
+            $"{folder} has rows outside its region"
+        );
+        using (Records?.BeginChange(ChangedRows.In(family, region)))
             disk.Ingest(family, rows);
     }
 

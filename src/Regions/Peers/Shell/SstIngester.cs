@@ -25,11 +25,11 @@ internal sealed class SstIngester(PeerContext context, Replica replica, IPeerApp
 
     /// <summary>Checks and ingests the files of a region's next entry. Blocks on disk I/O.</summary>
     /// <exception cref="DamagedFileException">A file is damaged or missing. Nothing was ingested.</exception>
-    public static void Ingest(IDataEngine engine, StagingId folder)
+    public static void Ingest(IDataEngine engine, StagingId folder, Protocol.Metapb.Region region)
     {
         // Ingested rows survive a power failure. Earlier entries must not be applied again over them.
         engine.Sync();
-        engine.Staging.Ingest(folder);
+        engine.Staging.Ingest(folder, region);
     }
 
     /// <inheritdoc cref="IPeerApplier.Apply"/>
@@ -66,13 +66,14 @@ internal sealed class SstIngester(PeerContext context, Replica replica, IPeerApp
 
         _isIngesting = true;
         var engine = context.Engine;
+        var region = replica.Region;
         var folder = StagingId.OfImport(context.RegionId, RaftCommandCodec.FilesOf(entry)!);
         // Slow jobs run in order, so this one ends before the peer is restarted, destroyed or given a snapshot.
         workers.RunSlow("ingesting imported files", () =>
         {
             try
             {
-                Ingest(engine, folder);
+                Ingest(engine, folder, region);
                 return new Ingested();
             }
             catch (DamagedFileException damage)
