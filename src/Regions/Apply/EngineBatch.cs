@@ -4,6 +4,7 @@ using TiKvActors.Raft;
 using TiKvActors.Regions.Meta;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Mvcc;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Apply;
@@ -29,6 +30,12 @@ internal sealed class EngineBatch : IApplyBatch, IDisposable
     public IMutableMetaRows Meta => _meta;
 
     public void Put(string cf, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) => Writes.Put(Family(cf), key, value);
+
+    public void Put(string cf, ByteString key, ByteString value)
+    {
+        var family = Family(cf);
+        Writes.Put(family, key.Span, value.Span, VersionedRows.Recognize(family, key, value));
+    }
 
     public void Delete(string cf, ByteString key) => Writes.Delete(Family(cf), key.Span);
 

@@ -12,6 +12,9 @@ internal interface IApplyBatch
     /// <param name="key">Without the engine's <c>z</c> prefix.</param>
     void Put(string cf, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value);
 
+    /// <summary>Puts a row whose value may replace that in the record cache.</summary>
+    void Put(string cf, ByteString key, ByteString value);
+
     void Delete(string cf, ByteString key);
 
     void DeleteRange(string cf, ByteString startKey, ByteString endKey);

@@ -214,7 +214,7 @@ internal sealed partial class RegionApplier(
                     if (request.Put.Cf == _lockFamily)
                         PutLock(request.Put.Key, request.Put.Value, batch);
                     else
-                        batch.Put(request.Put.Cf, request.Put.Key.Span, request.Put.Value.Span);
+                        batch.Put(request.Put.Cf, request.Put.Key, request.Put.Value);
                     if (request.Put.Cf == _writeFamily)
                     {
                         Cleared.Written(request.Put.Key.Span, index);

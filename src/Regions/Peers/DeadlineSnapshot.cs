@@ -69,6 +69,12 @@ internal sealed class DeadlineSnapshot(
 
     public void Cache(ReadOnlySpan<byte> regionKey, CachedRecord record) => snapshot.Cache(regionKey, record);
 
+    public bool HasRoomInCache(ReadOnlySpan<byte> regionKey, int valueBytes) =>
+        snapshot.HasRoomInCache(regionKey, valueBytes);
+
+    public void CacheNextCommit(ReadOnlySpan<byte> regionKey, ulong newestTs) =>
+        snapshot.CacheNextCommit(regionKey, newestTs);
+
     public void Dispose() { }
 
     private void Step()

@@ -1,13 +1,27 @@
+using Google.Protobuf;
 using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Storage.Caching;
+
+/// <summary>A row that may lead to the newest value of its key: a long value, or the write record of a put.</summary>
+/// <param name="Row">The row's key: a region key and a timestamp.</param>
+/// <param name="CommitTs">Null for a long value, which no reader sees before its write record.</param>
+/// <param name="Value">Null for a write record that refers to a long value.</param>
+internal readonly record struct NewVersion(ByteString Row, ulong StartTs, ulong? CommitTs, ReadOnlyMemory<byte>? Value)
+{
+    public ReadOnlySpan<byte> Key => Row.Span[..^sizeof(ulong)];
+}
 
 /// <summary>The transactional keys whose values one change of an engine may affect. Not thread-safe.</summary>
 internal sealed class ChangedRows
 {
     private const int TimestampBytes = sizeof(ulong);
 
+    /// <summary>The keys that the cache must forget, even if they also have <see cref="Versions"/>.</summary>
     public List<ulong> KeyHashes { get; } = [];
+
+    /// <summary>In the order in which they are written.</summary>
+    public List<NewVersion> Versions { get; } = [];
 
     /// <summary>An empty end means no upper bound.</summary>
     public List<(byte[] Start, byte[] End)> Ranges { get; } = [];
@@ -21,10 +35,20 @@ internal sealed class ChangedRows
     }
 
     /// <summary>Adds a row that is put or deleted.</summary>
-    public void Add(ColumnFamily family, ReadOnlySpan<byte> key)
+    /// <param name="version">What the row is, if that is known.</param>
+    public void Add(ColumnFamily family, ReadOnlySpan<byte> key, NewVersion? version = null)
     {
-        if (HasVersions(family) && key.Length > TimestampBytes)
+        if (version is { } known)
+            Versions.Add(known);
+        else if (HasVersions(family) && key.Length > TimestampBytes)
             KeyHashes.Add(KeyFingerprint.Of(key[..^TimestampBytes]));
+    }
+
+    /// <summary>Makes the cache forget the keys of the versions so far, because some may not be written.</summary>
+    public void DiscardVersions()
+    {
+        KeyHashes.AddRange(Versions.Select(version => KeyFingerprint.Of(version.Key)));
+        Versions.Clear();
     }
 
     public void AddRange(ColumnFamily family, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
@@ -36,6 +60,7 @@ internal sealed class ChangedRows
     public void Clear()
     {
         KeyHashes.Clear();
+        Versions.Clear();
         Ranges.Clear();
     }
 

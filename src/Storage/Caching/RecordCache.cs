@@ -10,8 +10,8 @@ namespace TiKvActors.Storage.Caching;
 internal readonly record struct CachedRecord(ByteString Value, ulong CommitTs, ulong NewestTs);
 
 /// <summary>
-/// Keeps the values of transactional keys that were read from one engine, outside .NET's heap. A hit is exactly what
-/// the reader's snapshot has: see "The record cache" in docs/internals/architecture.md. Thread-safe.
+/// Keeps the newest values of one engine's transactional keys, outside .NET's heap. A hit is exactly what the reader's
+/// snapshot has: see "The record cache" in docs/internals/architecture.md. Thread-safe.
 /// </summary>
 internal sealed class RecordCache : IDisposable
 {
@@ -63,14 +63,30 @@ internal sealed class RecordCache : IDisposable
         var hash = KeyFingerprint.Of(regionKey);
         var shard = ShardOf(hash);
         shard.Add(hash, regionKey, record, stamp);
-        var neededBytes = shard.LimitBytes * _shards.Length;
-        if (neededBytes > Volatile.Read(ref _reservedBytes))
-            Reserve(neededBytes);
+        ReserveFor(shard);
+    }
+
+    /// <summary>Returns whether the cache lacks a key, and would accept it in <see cref="Expect"/>.</summary>
+    public bool HasRoomFor(ReadOnlySpan<byte> regionKey, int valueBytes, long stamp)
+    {
+        var hash = KeyFingerprint.Of(regionKey);
+        return ShardOf(hash).HasRoomFor(hash, regionKey.Length, valueBytes, stamp);
+    }
+
+    /// <summary>Offers a key without a value, so that its next commit can add one.</summary>
+    /// <param name="newestTs">The timestamp of the key's newest write record in the snapshot; 0 if it has none.</param>
+    /// <param name="stamp">That of the snapshot.</param>
+    public void Expect(ReadOnlySpan<byte> regionKey, ulong newestTs, long stamp)
+    {
+        var hash = KeyFingerprint.Of(regionKey);
+        var shard = ShardOf(hash);
+        shard.Expect(hash, regionKey, newestTs, stamp);
+        ReserveFor(shard);
     }
 
     /// <summary>
-    /// Invalidates rows. Call it before the engine changes them, and dispose of the result afterwards, also if the
-    /// engine has failed.
+    /// Invalidates or replaces values. Call it before the engine changes the rows, and dispose of the result
+    /// afterwards. If the engine has failed, call <see cref="Change.Fail"/> first.
     /// </summary>
     public Change BeginChange(ChangedRows rows)
     {
@@ -84,9 +100,14 @@ internal sealed class RecordCache : IDisposable
                 _ranges = _ranges.With(start, end, number);
         }
 
-        foreach (var hash in rows.KeyHashes)
-            ShardOf(hash).Invalidate(hash, number);
-        return new Change(this, number);
+        Invalidate(rows, number);
+        foreach (var version in rows.Versions)
+        {
+            var hash = KeyFingerprint.Of(version.Key);
+            ShardOf(hash).Replace(hash, version, number, Stamp, _ranges);
+        }
+
+        return new Change(this, rows, number);
     }
 
     /// <summary>Frees the memory. No other call may run, or follow.</summary>
@@ -95,6 +116,12 @@ internal sealed class RecordCache : IDisposable
         foreach (var shard in _shards)
             shard.Dispose();
         _reserve(0);
+    }
+
+    private void Invalidate(ChangedRows rows, long number)
+    {
+        foreach (var hash in rows.KeyHashes)
+            ShardOf(hash).Invalidate(hash, number);
     }
 
     private void End(long number)
@@ -106,8 +133,11 @@ internal sealed class RecordCache : IDisposable
         }
     }
 
-    private void Reserve(long neededBytes)
+    private void ReserveFor(RecordShard shard)
     {
+        var neededBytes = shard.LimitBytes * _shards.Length;
+        if (neededBytes <= Volatile.Read(ref _reservedBytes))
+            return;
         lock (_gate)
         {
             if (neededBytes <= _reservedBytes)
@@ -120,8 +150,15 @@ internal sealed class RecordCache : IDisposable
     /// <summary>A shard uses the lower bits.</summary>
     private RecordShard ShardOf(ulong hash) => _shards[(int)(hash >> 48) % _shards.Length];
 
-    internal readonly struct Change(RecordCache cache, long number) : IDisposable
+    internal readonly struct Change(RecordCache cache, ChangedRows rows, long number) : IDisposable
     {
+        /// <summary>Removes the new values. No reader has got one, because the change has not ended.</summary>
+        public void Fail()
+        {
+            rows.DiscardVersions();
+            cache.Invalidate(rows, number);
+        }
+
         public void Dispose() => cache.End(number);
     }
 }

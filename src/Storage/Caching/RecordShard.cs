@@ -6,7 +6,8 @@ namespace TiKvActors.Storage.Caching;
 /// <summary>
 /// A part of a <see cref="RecordCache"/>: a hash table in native memory. When it is full, it admits only keys that were
 /// offered shortly before, so a scan evicts nothing. It evicts by the clock algorithm. It begins with an eighth of its
-/// capacity, and takes more only if enough reads hit. Thread-safe.
+/// capacity, and takes more only if enough reads hit. Keys that were only written use free memory, and give way to any
+/// key that is read. Thread-safe.
 /// </summary>
 internal sealed unsafe class RecordShard(long capacityBytes) : IDisposable
 {
@@ -40,8 +41,34 @@ internal sealed unsafe class RecordShard(long capacityBytes) : IDisposable
     private int _entryCount;
     private int _hand;
 
+    /// <summary>The number of entries whose use is <see cref="Use.OnlyWritten"/>.</summary>
+    private int _onlyWritten;
+    private int _onlyWrittenHand;
+
+    /// <summary>The hits of entries that were only written until then.</summary>
+    private long _firstHits;
+
     /// <summary>The counts when the current sample began; null if none has.</summary>
-    private (long Hits, long Misses)? _sampleStart;
+    private (long Hits, long FirstHits, long Misses)? _sampleStart;
+
+    private enum Content : byte
+    {
+        /// <summary>Only the key and its newest timestamp.</summary>
+        None,
+
+        /// <summary>A long value whose write record has not followed yet.</summary>
+        Prewritten,
+        Committed,
+    }
+
+    private enum Use : byte
+    {
+        OnlyWritten,
+
+        /// <summary>Not read since it was added, or since the hand has passed it.</summary>
+        Idle,
+        Read,
+    }
 
     private struct Bucket
     {
@@ -59,11 +86,14 @@ internal sealed unsafe class RecordShard(long capacityBytes) : IDisposable
 
         /// <summary>Snapshots with at least this stamp have the value, unless a later range has changed it.</summary>
         public long Stamp;
-        public ulong CommitTs;
+
+        /// <summary>The start timestamp of a prewritten value, or the commit timestamp of a committed one.</summary>
+        public ulong ValueTs;
         public ulong NewestTs;
         public int ValueBytes;
         public ushort KeyBytes;
-        public bool WasRead;
+        public Content Content;
+        public Use Use;
     }
 
     public long LimitBytes { get; private set; } = Math.Max(capacityBytes / 8, Math.Min(capacityBytes, 64 << 10));
@@ -80,15 +110,21 @@ internal sealed unsafe class RecordShard(long capacityBytes) : IDisposable
         lock (_gate)
         {
             var entry = FindValid(hash, key, stamp, ranges);
-            if (entry is null)
+            if (entry is null || entry->Content != Content.Committed)
             {
                 Misses++;
                 return null;
             }
 
             Hits++;
-            entry->WasRead = true;
-            return new CachedRecord(ByteString.CopyFrom(ValueOf(entry)), entry->CommitTs, entry->NewestTs);
+            if (entry->Use == Use.OnlyWritten)
+            {
+                _onlyWritten--;
+                _firstHits++;
+            }
+
+            entry->Use = Use.Read;
+            return new CachedRecord(ByteString.CopyFrom(ValueOf(entry)), entry->ValueTs, entry->NewestTs);
         }
     }
 
@@ -101,26 +137,111 @@ internal sealed unsafe class RecordShard(long capacityBytes) : IDisposable
         {
             if (LastChangeOf(hash) > stamp)
                 return;
-            if (_entryCount == _bucketCount)
-                AddBuckets();
-            var bucket = BucketOf(hash);
-            if (!HasRoomFor(bucket, hash))
+            // The commit that was expected may never come.
+            var link = FindLink(hash);
+            if (link is not null && (*link)->Content == Content.None)
+                Remove(link);
+            if (!PrepareBucket(hash))
                 return;
             if (UsedBytes + bytes > LimitBytes)
                 RaiseLimitIfItPays();
-            if (UsedBytes + bytes > LimitBytes && bucket->Refused != hash)
+            if (UsedBytes + bytes > LimitBytes && _onlyWritten == 0 && BucketOf(hash)->Refused != hash)
             {
-                bucket->Refused = hash;
+                BucketOf(hash)->Refused = hash;
                 return;
             }
 
-            while (UsedBytes + bytes > LimitBytes)
-                AdvanceHand();
-            var entry = NewEntry(hash, key, record, stamp);
-            entry->Next = bucket->First;
-            bucket->First = entry;
-            _entryCount++;
-            UsedBytes += bytes;
+            var entry = new Entry
+            {
+                Hash = hash,
+                Stamp = stamp,
+                ValueTs = record.CommitTs,
+                NewestTs = record.NewestTs,
+                Content = Content.Committed,
+                Use = Use.Idle,
+            };
+            Insert(entry, key, record.Value.Span);
+        }
+    }
+
+    /// <summary>Leaves an eighth free, so that writers don't take the room that an eviction has made.</summary>
+    public bool HasRoomFor(ulong hash, int keyBytes, int valueBytes, long stamp)
+    {
+        var bytes = ChargeFor(keyBytes, valueBytes);
+        lock (_gate)
+        {
+            return bytes <= _maxEntryBytes
+                && UsedBytes + bytes <= LimitBytes - (LimitBytes / 8)
+                && LastChangeOf(hash) <= stamp
+                && FindLink(hash) is null;
+        }
+    }
+
+    public void Expect(ulong hash, ReadOnlySpan<byte> key, ulong newestTs, long stamp)
+    {
+        lock (_gate)
+        {
+            if (!HasRoomFor(hash, key.Length, valueBytes: 0, stamp) || !PrepareBucket(hash))
+                return;
+            var entry = new Entry
+            {
+                Hash = hash,
+                Stamp = stamp,
+                NewestTs = newestTs,
+                Content = Content.None,
+                Use = Use.OnlyWritten,
+            };
+            Insert(entry, key, []);
+        }
+    }
+
+    /// <summary>
+    /// Gives a key's entry a new value, for the snapshots that will contain the change. Removes the entry instead if it
+    /// doesn't prove that this is the newest value.
+    /// </summary>
+    /// <param name="stamp">The number up to which all changes have ended.</param>
+    /// <param name="ranges">Must include those of this change.</param>
+    public void Replace(ulong hash, NewVersion version, long number, long stamp, ChangedRanges ranges)
+    {
+        lock (_gate)
+        {
+            LastChangeOf(hash) = Math.Max(LastChangeOf(hash), number);
+            var link = FindLink(hash);
+            if (link is null)
+                return;
+            var old = *link;
+            // The engine may order two running changes of a key differently.
+            var hasOtherChange = old->Stamp > stamp && old->Stamp != number;
+            if (
+                hasOtherChange
+                || !version.Key.SequenceEqual(KeyOf(old))
+                || ranges.MayAffect(version.Key, old->Stamp)
+                || version.CommitTs <= old->NewestTs
+            )
+            {
+                Remove(link);
+                return;
+            }
+
+            var entry = *old with
+            {
+                Stamp = number,
+                ValueTs = version.CommitTs ?? version.StartTs,
+                NewestTs = version.CommitTs ?? old->NewestTs,
+                Content = version.CommitTs is null ? Content.Prewritten : Content.Committed,
+            };
+            if (version.Value is null && old->Content == Content.Prewritten && old->ValueTs == version.StartTs)
+            {
+                *old = entry;
+                return;
+            }
+
+            Remove(link);
+            if (version.Value is not { } value)
+                return;
+            var bytes = ChargeFor(version.Key.Length, value.Length);
+            if (bytes <= _maxEntryBytes && (entry.Use != Use.OnlyWritten || UsedBytes + bytes <= LimitBytes))
+                Insert(entry, version.Key, value.Span);
         }
     }
 
@@ -155,28 +276,37 @@ internal sealed unsafe class RecordShard(long capacityBytes) : IDisposable
 
     private static Span<byte> ValueOf(Entry* entry) => new((byte*)(entry + 1) + entry->KeyBytes, entry->ValueBytes);
 
-    private static Entry* NewEntry(ulong hash, ReadOnlySpan<byte> key, CachedRecord record, long stamp)
+    /// <summary>Evicts other entries if necessary, first those that were only written.</summary>
+    private void Insert(Entry fields, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {
-        var entry = (Entry*)NativeMemory.Alloc((nuint)(sizeof(Entry) + key.Length + record.Value.Length));
-        *entry = new Entry
+        var bytes = ChargeFor(key.Length, value.Length);
+        while (UsedBytes + bytes > LimitBytes && _onlyWritten > 0)
+            AdvanceOnlyWrittenHand();
+        while (UsedBytes + bytes > LimitBytes)
+            AdvanceHand();
+        var bucket = BucketOf(fields.Hash);
+        var entry = (Entry*)NativeMemory.Alloc((nuint)(sizeof(Entry) + key.Length + value.Length));
+        *entry = fields with
         {
-            Hash = hash,
-            Stamp = stamp,
-            CommitTs = record.CommitTs,
-            NewestTs = record.NewestTs,
-            ValueBytes = record.Value.Length,
+            Next = bucket->First,
             KeyBytes = checked((ushort)key.Length),
+            ValueBytes = value.Length,
         };
         key.CopyTo(KeyOf(entry));
-        record.Value.Span.CopyTo(ValueOf(entry));
-        return entry;
+        value.CopyTo(ValueOf(entry));
+        bucket->First = entry;
+        _entryCount++;
+        _onlyWritten += fields.Use == Use.OnlyWritten ? 1 : 0;
+        UsedBytes += bytes;
     }
 
-    /// <summary>Returns false if the chain is too long, or has the hash. So no two entries have the same.</summary>
-    private static bool HasRoomFor(Bucket* bucket, ulong hash)
+    /// <returns>False if the chain is too long, or has the hash. So no two entries have the same.</returns>
+    private bool PrepareBucket(ulong hash)
     {
+        if (_entryCount == _bucketCount)
+            AddBuckets();
         var length = 0;
-        for (var entry = bucket->First; entry is not null; entry = entry->Next)
+        for (var entry = BucketOf(hash)->First; entry is not null; entry = entry->Next)
         {
             if (entry->Hash == hash)
                 return false;
@@ -227,6 +357,7 @@ internal sealed unsafe class RecordShard(long capacityBytes) : IDisposable
         var entry = *link;
         *link = entry->Next;
         _entryCount--;
+        _onlyWritten -= entry->Use == Use.OnlyWritten ? 1 : 0;
         UsedBytes -= ChargeFor(entry->KeyBytes, entry->ValueBytes);
         NativeMemory.Free(entry);
     }
@@ -238,24 +369,41 @@ internal sealed unsafe class RecordShard(long capacityBytes) : IDisposable
         var link = &_buckets[_hand].First;
         while (*link is not null)
         {
-            if (!(*link)->WasRead)
+            if ((*link)->Use != Use.Read)
             {
                 Remove(link);
                 continue;
             }
 
-            (*link)->WasRead = false;
+            (*link)->Use = Use.Idle;
             link = &(*link)->Next;
+        }
+    }
+
+    /// <summary>Evicts the entries of the next bucket that were only written.</summary>
+    private void AdvanceOnlyWrittenHand()
+    {
+        _onlyWrittenHand = (_onlyWrittenHand + 1) % _bucketCount;
+        var link = &_buckets[_onlyWrittenHand].First;
+        while (*link is not null)
+        {
+            if ((*link)->Use == Use.OnlyWritten)
+                Remove(link);
+            else
+                link = &(*link)->Next;
         }
     }
 
     private void RaiseLimitIfItPays()
     {
-        _sampleStart ??= (Hits, Misses);
+        _sampleStart ??= (Hits, _firstHits, Misses);
         var hits = Hits - _sampleStart.Value.Hits;
         var reads = hits + Misses - _sampleStart.Value.Misses;
         if (reads < SampleReads)
             return;
+        // Keys that were only written could give way instead. They are worth more memory only if reads find them.
+        if (_onlyWritten > 0)
+            hits = _firstHits - _sampleStart.Value.FirstHits;
         _sampleStart = null;
         if (hits >= MinHitRatio * reads * LimitBytes / capacityBytes)
             LimitBytes = Math.Min(2 * LimitBytes, capacityBytes);

@@ -24,7 +24,7 @@ internal sealed class DataBatch(DataEngine engine) : IDataBatch
     /// <summary>The ranges of regions' rows that the batch deletes. May include ranges that were rolled back.</summary>
     internal List<(ColumnFamily Family, ByteString Start, ByteString End)> DeletedRanges { get; } = [];
 
-    /// <summary>What the record cache must forget. May include changes that were rolled back.</summary>
+    /// <summary>What the record cache must forget or replace.</summary>
     internal ChangedRows Changes { get; } = new();
 
     public int Count => Writes.Count();
@@ -34,7 +34,13 @@ internal sealed class DataBatch(DataEngine engine) : IDataBatch
 
     public bool IsEmpty => Count == 0;
 
-    public void Put(ColumnFamily family, ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> value)
+    /// <param name="version">What the row is to the record cache. Null makes the cache forget the key.</param>
+    public void Put(
+        ColumnFamily family,
+        ReadOnlySpan<byte> regionKey,
+        ReadOnlySpan<byte> value,
+        NewVersion? version = null
+    )
     {
         byte[]? rented = null;
         var length = Keys.DataPrefix(family).Length + regionKey.Length;
@@ -42,7 +48,7 @@ internal sealed class DataBatch(DataEngine engine) : IDataBatch
         Writes.Put(WithPrefix(family, regionKey, key), value, engine.Handle(family));
         if (rented is not null)
             ArrayPool<byte>.Shared.Return(rented);
-        Changes.Add(family, regionKey);
+        Changes.Add(family, regionKey, version);
         PutBytes += regionKey.Length + value.Length;
     }
 
@@ -107,7 +113,11 @@ internal sealed class DataBatch(DataEngine engine) : IDataBatch
     public void SetSavePoint() => Writes.SetSavePoint();
 
     /// <summary>Undoes all changes since the last save point, and removes that save point.</summary>
-    public void RollbackToSavePoint() => Writes.RollbackToSavePoint();
+    public void RollbackToSavePoint()
+    {
+        Changes.DiscardVersions();
+        Writes.RollbackToSavePoint();
+    }
 
     /// <summary>Removes the last save point, and keeps the changes since.</summary>
     public void PopSavePoint() => Writes.PopSavePoint();

@@ -185,8 +185,7 @@ internal sealed partial class DataEngine : IDataEngine
                 batch.DeletedRanges.Count == 0
                     ? null
                     : batch.DeletedRanges.ConvertAll(r => Space.Measure(r.Family, r.Start, r.End));
-            using (Records.BeginChange(batch.Changes))
-                _db.Write(batch.Writes);
+            WriteThroughCache(batch);
             deleted?.ForEach(Space.NoteDeleted);
             Interlocked.Increment(ref _writes);
             FailPoints.Hit(FailPoints.DataWritten);
@@ -196,6 +195,20 @@ internal sealed partial class DataEngine : IDataEngine
                     BeginFlush(family);
             }
         });
+
+    private void WriteThroughCache(DataBatch batch)
+    {
+        using var change = Records.BeginChange(batch.Changes);
+        try
+        {
+            _db.Write(batch.Writes);
+        }
+        catch
+        {
+            change.Fail();
+            throw;
+        }
+    }
 
     private void BeginFlush(ColumnFamily family)
     {

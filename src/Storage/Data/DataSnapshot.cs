@@ -78,6 +78,18 @@ internal sealed class DataSnapshot : IDataSnapshot
         _engine.Records.Add(regionKey, record, _cacheStamp);
     }
 
+    public bool HasRoomInCache(ReadOnlySpan<byte> regionKey, int valueBytes)
+    {
+        ObjectDisposedException.ThrowIf(_disposed != 0, this);
+        return _engine.Records.HasRoomFor(regionKey, valueBytes, _cacheStamp);
+    }
+
+    public void CacheNextCommit(ReadOnlySpan<byte> regionKey, ulong newestTs)
+    {
+        ObjectDisposedException.ThrowIf(_disposed != 0, this);
+        _engine.Records.Expect(regionKey, newestTs, _cacheStamp);
+    }
+
     /// <summary>Opens a cursor over the keys in [start, end). An empty end means no upper bound.</summary>
     /// <param name="fillCache">
     /// False for large reads, such as a region's snapshot, which would push frequently used blocks out of the cache.

@@ -46,7 +46,8 @@ internal interface IDataBatch : IDisposable
     /// <inheritdoc cref="DataBatch.PutBytes"/>
     long PutBytes { get; }
 
-    void Put(ColumnFamily family, ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> value);
+    /// <inheritdoc cref="DataBatch.Put"/>
+    void Put(ColumnFamily family, ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> value, NewVersion? version = null);
 
     void Delete(ColumnFamily family, ReadOnlySpan<byte> regionKey);
 
@@ -114,6 +115,12 @@ internal interface IDataSnapshot : IDisposable
 
     /// <summary>Offers the cache the newest value that a transactional key has in this snapshot.</summary>
     void Cache(ReadOnlySpan<byte> regionKey, CachedRecord record) { }
+
+    /// <inheritdoc cref="RecordCache.HasRoomFor"/>
+    bool HasRoomInCache(ReadOnlySpan<byte> regionKey, int valueBytes) => false;
+
+    /// <inheritdoc cref="RecordCache.Expect"/>
+    void CacheNextCommit(ReadOnlySpan<byte> regionKey, ulong newestTs) { }
 }
 
 /// <summary>What both a <see cref="RangeCursor"/> and a <see cref="VersionCursor"/> can do.</summary>

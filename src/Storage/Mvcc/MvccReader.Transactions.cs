@@ -105,6 +105,18 @@ internal sealed partial class MvccReader
     }
 
     /// <summary>
+    /// Lets the record cache keep the value of the key's next commit. That costs a seek, but only if the cache lacks
+    /// the key and has room for it.
+    /// </summary>
+    public void CacheNextCommit(ReadOnlySpan<byte> key, int valueBytes)
+    {
+        if (!snapshot.HasRoomInCache(key, valueBytes))
+            return;
+        var writes = Seek(key, ulong.MaxValue);
+        snapshot.CacheNextCommit(key, writes.Valid ? MvccKeys.TimestampOf(writes.Key) : 0);
+    }
+
+    /// <summary>
     /// Finds keys in [start, end) with garbage: records that no reader at or above the safe point sees.
     /// </summary>
     /// <param name="limit">

@@ -605,6 +605,8 @@ internal sealed class MemoryStore : IApplyBatch
     public void Put(string cf, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
         Data[ByteString.CopyFrom(key)] = ByteString.CopyFrom(value);
 
+    public void Put(string cf, ByteString key, ByteString value) => Data[key] = value;
+
     public void Delete(string cf, ByteString key) => Data.Remove(key);
 
     public void DeleteRange(string cf, ByteString startKey, ByteString endKey)

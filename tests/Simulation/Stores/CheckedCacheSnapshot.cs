@@ -36,6 +36,12 @@ internal sealed class CheckedCacheSnapshot(DataState state, SimEngine engine, St
     public void Cache(ReadOnlySpan<byte> regionKey, CachedRecord record) =>
         engine.Records.Add(regionKey, record, _stamp);
 
+    public bool HasRoomInCache(ReadOnlySpan<byte> regionKey, int valueBytes) =>
+        engine.Records.HasRoomFor(regionKey, valueBytes, _stamp);
+
+    public void CacheNextCommit(ReadOnlySpan<byte> regionKey, ulong newestTs) =>
+        engine.Records.Expect(regionKey, newestTs, _stamp);
+
     public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> regionKey) => _rows.Get(family, regionKey);
 
     public IRangeCursor OpenCursor(

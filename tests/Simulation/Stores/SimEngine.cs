@@ -112,7 +112,12 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, StoreClust
 
         public long PutBytes { get; private set; }
 
-        public void Put(ColumnFamily family, ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> value)
+        public void Put(
+            ColumnFamily family,
+            ReadOnlySpan<byte> regionKey,
+            ReadOnlySpan<byte> value,
+            NewVersion? version
+        )
         {
             var key = ByteString.CopyFrom(regionKey);
             var bytes = value.ToArray();
@@ -124,7 +129,7 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, StoreClust
                     family == ColumnFamily.Write ? key : null
                 )
             );
-            Changes.Add(family, regionKey);
+            Changes.Add(family, regionKey, version);
             PutBytes += regionKey.Length + value.Length;
         }
 
@@ -165,6 +170,7 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, StoreClust
         public void RollbackToSavePoint()
         {
             var (count, bytes) = _savePoints.Pop();
+            Changes.DiscardVersions();
             Ops.RemoveRange(count, Ops.Count - count);
             PutBytes = bytes;
         }

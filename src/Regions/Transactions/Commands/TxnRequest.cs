@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Errorpb;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Storage.Data;
@@ -13,6 +14,9 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 {
     /// <summary>The memory of the objects of a <see cref="KeyError"/> with a lock.</summary>
     private const int ErrorObjectBytes = 400;
+
+    /// <summary>Longer region keys enter the record cache only when they are read.</summary>
+    private const int MaxPrecachedKeyBytes = 512;
 
     private TxnCommand _command = command;
     private TxnDecision? _decision;
@@ -88,6 +92,9 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
         scope.DiscardRows();
         _command.Scope = scope;
         _decision = _command.Decide(reader, region);
+        var writes = _decision is TxnDecision.CommitAboveReads or TxnDecision.Respond { Writes: not null };
+        if (writes && message is PrewriteRequest prewrite && !Context.NotFillCache)
+            CacheNextCommits(prewrite, reader);
         var response = (_decision as TxnDecision.Respond)?.Response ?? (_decision as TxnDecision.WaitForLock)?.Refusal;
         // Without memory, the response becomes an error, so the command must neither write nor wait.
         if (!scope.TryReserveRow(MemoryOfLocks(response)))
@@ -98,6 +105,19 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
             && response is CommitResponse { Error: null }
         )
             Handover = next.Follow(commit, reader, region);
+    }
+
+    /// <summary>Leaves out keys without a value, such as most index entries, which only scans read.</summary>
+    private static void CacheNextCommits(PrewriteRequest prewrite, MvccReader reader)
+    {
+        Span<byte> key = stackalloc byte[MaxPrecachedKeyBytes];
+        for (var i = 0; i < prewrite.Mutations.Count; i++)
+        {
+            var mutation = prewrite.Mutations[i];
+            var isPut = mutation is { Op: Op.Put or Op.Insert, Value.IsEmpty: false };
+            if (isPut && Memcomparable.EncodedLength(mutation.Key.Length) <= key.Length)
+                reader.CacheNextCommit(key[..Memcomparable.Encode(mutation.Key.Span, key)], mutation.Value.Length);
+        }
     }
 
     /// <summary>Decides this waiting request on the commit's thread, without changing it.</summary>
