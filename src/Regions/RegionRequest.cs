@@ -33,15 +33,6 @@ internal abstract class RegionRequest(Context context, TimeSpan deadline)
     public ulong MinAppliedIndex { get; set; }
 
     /// <summary>
-    /// Set by the peer: pessimistic locks that are only in the leader's memory, not in the snapshot that the request
-    /// reads, by region key.
-    /// </summary>
-    public IReadOnlyDictionary<ByteString, LockRecord>? InMemoryPessimisticLocks { get; set; }
-
-    /// <summary>Set by the peer: ranges without values, which a scan skips.</summary>
-    public EmptyRangeCache? Cleared { get; set; }
-
-    /// <summary>
     /// The size of the data that the request may add. An overloaded store throttles it, unless this is 0.
     /// </summary>
     public virtual int AddedBytes => 0;
@@ -128,14 +119,8 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// <summary>Commits that the read doesn't see get timestamps above this one; 0 and 2^64-1 = any.</summary>
     public virtual ulong FenceTs => ReadTs;
 
-    /// <summary>Set by the peer: the load counters for the response.</summary>
-    public RegionLoad? Load { get; set; }
-
     /// <summary>The size and the number of rows of the response; 0 if none.</summary>
     public virtual (int Bytes, int Rows) Sent => default;
-
-    /// <summary>Set by the peer: its applied index. The snapshot that the request reads may be ahead of it.</summary>
-    public ulong AppliedIndex { get; set; }
 
     /// <summary>True if the request also reads keys that its rows name. It doesn't wait for their commits.</summary>
     public virtual bool MapsKeys => false;
@@ -169,10 +154,7 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// Reads and answers. On a reader's thread, an exception fails the request. See <see cref="CanRunInline"/> for the
     /// peer's thread.
     /// </summary>
-    /// <param name="region">
-    /// The region at the moment when the read was found to be linearizable. Its range bounds scans.
-    /// </param>
-    public abstract void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock);
+    public abstract void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock);
 
     /// <summary>
     /// Completes the request because no replica could answer it. The client should report this instead of retrying.
@@ -193,7 +175,7 @@ internal abstract class ReadIndexOnlyRequest(Context context, TimeSpan deadline)
 
     public override Error? CheckKeys(Region region) => null;
 
-    public sealed override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock) =>
+    public sealed override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock) =>
         throw new InvalidOperationException("a request for a read index reads no data: the peer itself answers it");
 }
 
@@ -278,21 +260,7 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     /// <summary>Null unless the current step can choose its <see cref="Keys"/>.</summary>
     public virtual IKeyChooser? KeyChooser => null;
 
-    /// <summary>
-    /// Set by the peer: what it knows of write records without reading them. Null until PD has given a new leader its
-    /// first timestamp.
-    /// </summary>
-    public RecentWriteFilter? RecentWriteFilter { get; set; }
-
-    /// <summary>Set by the peer: the locks on <see cref="Keys"/>. Null if the request has to read them.</summary>
-    public KnownLocks? KnownLocks { get; set; }
-
-    /// <summary>Set by the peer: a request that is first in the wait queue of one of <see cref="Keys"/>.</summary>
-    public LatchedRequest? NextOwner { get; set; }
-
-    /// <summary>
-    /// Set by a commit that can give its key to <see cref="NextOwner"/>. The scheduler may ignore it.
-    /// </summary>
+    /// <summary>Set by a commit that can give its key to the next owner. The scheduler may ignore it.</summary>
     public LockHandover? Handover { get; protected set; }
 
     /// <summary>
@@ -328,7 +296,7 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     /// Reads the keys, decides, and keeps the decision for <see cref="Conclude"/>. Runs on any thread. An exception
     /// fails the request, except in a first attempt that reads only from memory: then this method is called again.
     /// </summary>
-    public abstract void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock);
+    public abstract void Decide(IDataSnapshot snapshot, LeaderView peer, MonotonicClock clock);
 
     /// <summary>
     /// True if the decision chooses a commit timestamp, for which <see cref="Conclude"/> needs to know earlier reads.

@@ -196,7 +196,11 @@ internal sealed partial class FakeCluster
         if (read.FenceTs != ulong.MaxValue)
             _maxTs = Math.Max(_maxTs, read.FenceTs);
         while (reply.Response is null)
-            read.Execute(new DataStateSnapshot(_rows.State), region, new MonotonicClock(TimeProvider.System));
+            read.Execute(
+                new DataStateSnapshot(_rows.State),
+                new PeerView(region),
+                new MonotonicClock(TimeProvider.System)
+            );
         return (IRegionResponse)reply.Response;
     }
 

@@ -43,7 +43,7 @@ internal sealed class MetaRead(MetaReplyTarget reply, Context context, TimeSpan 
 
     public override Error? CheckKeys(Region region) => null;
 
-    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock) =>
+    public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock) =>
         reply.Send(new MetaResponse { QueryResult = MetaQueries.Execute(query, new MetaSnapshotView(snapshot)) });
 
     public override void Fail(Error error) => reply.Send(new MetaResponse { Error = error });

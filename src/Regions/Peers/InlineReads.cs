@@ -109,7 +109,7 @@ internal sealed class InlineReads(Func<IDataSnapshot> memorySnapshot, MonotonicC
     {
         try
         {
-            task.Request.Decide(ForFewSteps(snapshot), task.Region, clock);
+            task.Request.Decide(ForFewSteps(snapshot), task, clock);
             return true;
         }
         catch (Exception)

@@ -505,6 +505,7 @@ internal sealed class Peer
         Replica.Self = RegionTransitions.FindPeer(region, Self.Id) ?? Self;
         Replica.State = PeerState.Normal;
         Replica.AppliedIndex = snapshot.Metadata.Index;
+        Replica.Cleared = null;
         Merge.OnSnapshotInstalled();
         OutgoingSnapshots.OnSnapshotInstalled();
         Compaction.OnSnapshotInstalled();

@@ -264,13 +264,16 @@ internal sealed class PeerReads(
         else if (validator.Recheck(request) is { } moved)
             Fail(request, moved);
         else if (request is LatchedRequest latched)
-            replica.Out.Decisions.Add(scheduler.Prepare(latched));
+            replica.Out.Decisions.Add(scheduler.PrepareDecision(latched, replica.Cleared));
         else
         {
             Pending--;
-            replica.Out.Reads.Add(scheduler.Prepare((ReadRequest)request));
+            Execute((ReadRequest)request);
         }
     }
+
+    private void Execute(ReadRequest read) =>
+        replica.Out.Reads.Add(scheduler.PrepareRead(read, replica.AppliedIndex, replica.Cleared, replica.Load));
 
     private void Fail(RegionRequest request, Error error)
     {
@@ -431,10 +434,7 @@ internal sealed class PeerReads(
         else if (read.ReadTs > Progress.SafeTs)
             replica.Reply(read, RegionErrors.DataIsNotReady(replica.Region.Id, replica.Self.Id, Progress.SafeTs));
         else
-        {
-            read.Timeline?.Enter(RequestStage.ReaderWait);
-            replica.Out.Reads.Add(new ReadTask(read, scheduler.RegionWithSafePoint));
-        }
+            Execute(read);
     }
 
     /// <summary>

@@ -65,13 +65,13 @@ internal static class ReadExecutor
         }
 
         task.Request.Timeline?.Enter(RequestStage.Read);
-        task.Request.Execute(snapshot, task.Region, clock);
+        task.Request.Execute(snapshot, task, clock);
         if (task.Request.IsBackground)
             return;
         if (task.Request.IsScan)
-            task.Request.Load?.AddScanTime(clock.Now - began);
+            task.Load?.AddScanTime(clock.Now - began);
         if (task.Request.Sent is { Bytes: > 0 } sent)
-            task.Request.Load?.AddRead(sent.Bytes, sent.Rows);
+            task.Load?.AddRead(sent.Bytes, sent.Rows);
     }
 
     public static PeerMessage.Decided Execute(
@@ -96,7 +96,7 @@ internal static class ReadExecutor
     {
         try
         {
-            task.Request.Decide(new DeadlineSnapshot(snapshot, task.Request.Deadline, clock), task.Region, clock);
+            task.Request.Decide(new DeadlineSnapshot(snapshot, task.Request.Deadline, clock), task, clock);
             return null;
         }
         catch (ReadDeadlineException e)

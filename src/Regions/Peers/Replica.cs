@@ -7,6 +7,7 @@ using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 using TiKvActors.Storage;
+using TiKvActors.Storage.Mvcc;
 
 namespace TiKvActors.Regions.Peers;
 
@@ -33,6 +34,11 @@ internal sealed class Replica(PeerConfig config, RaftNode raft, PeerInitialState
 
     /// <summary>Invariant: never above what the appliers have written.</summary>
     public ulong AppliedIndex { get; set; } = initial.AppliedIndex;
+
+    /// <summary>That of the current applier; null from a snapshot's installation until it has a new one.</summary>
+    public EmptyRangeCache? Cleared { get; set; }
+
+    public RegionLoad? Load { get; set; }
 
     /// <summary>True while the region is the source of a prepared merge, and so serves no requests.</summary>
     public bool IsMerging { get; set; } = initial.Merge is not null;

@@ -34,7 +34,7 @@ internal interface ITxnSchedulerHost
     bool MayRefuseNextEntry { get; }
 
     /// <summary>
-    /// Waits for a read index. Completes with <see cref="TxnScheduler.Prepare(LatchedRequest)"/>, or
+    /// Waits for a read index. Completes with <see cref="TxnScheduler.PrepareDecision"/>, or
     /// <see cref="TxnScheduler.EndStep"/> with an error.
     /// </summary>
     void Read(LatchedRequest request);

@@ -128,16 +128,19 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
     /// Returns the task to decide a request on a snapshot that is taken now. Its keys are latched and its read index is
     /// applied.
     /// </summary>
-    public EvaluateCommandTask Prepare(LatchedRequest request)
+    public EvaluateCommandTask PrepareDecision(LatchedRequest request, EmptyRangeCache? cleared)
     {
         // The reader doesn't touch the timeline, because this peer may answer the request meanwhile.
         request.Timeline?.Enter(RequestStage.Read);
-        request.InMemoryPessimisticLocks = _memoryLocks.In(region.Term);
-        request.RecentWriteFilter = _timestamps.KnownWritesIn(region.Term);
-        request.KnownLocks = _ownLocks.Of(request.Keys);
-        if (_lockWaits.Count > 0 && !request.AddsData)
-            request.NextOwner = request.Keys.Select(_lockWaits.PeekOldest).FirstOrDefault(next => next is not null);
-        return new EvaluateCommandTask(request, RegionWithSafePoint);
+        var mayHandOver = _lockWaits.Count > 0 && !request.AddsData;
+        return new EvaluateCommandTask(request, _safePoint.Apply(region.Region))
+        {
+            InMemoryPessimisticLocks = _memoryLocks.In(region.Term),
+            Cleared = cleared,
+            RecentWriteFilter = _timestamps.KnownWritesIn(region.Term),
+            KnownLocks = _ownLocks.Of(request.Keys),
+            NextOwner = mayHandOver ? request.Keys.Select(_lockWaits.PeekOldest).FirstOrDefault(r => r != null) : null,
+        };
     }
 
     /// <summary>
@@ -559,9 +562,6 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
 
     // ---- reads
 
-    /// <summary>The region with the highest safe point that is known.</summary>
-    public Region RegionWithSafePoint => _safePoint.Apply(region.Region);
-
     /// <summary>The safe point from PD, below which no transaction may read any more. Never decreases.</summary>
     public ulong TxnSafePoint
     {
@@ -576,9 +576,10 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
     {
         _timestamps.NoteRead(read.FenceTs);
         read.MinAppliedIndex = Math.Max(read.MinAppliedIndex, _ingestionIndex);
-        if (_timestamps.VisibleTo(read).Any(c => c.MinAppliedIndex == 0))
+        var visible = _timestamps.VisibleTo(read);
+        if (visible.Any(c => c.MinAppliedIndex == 0))
             region.ProposeOpenBatch();
-        foreach (var commit in _timestamps.VisibleTo(read))
+        foreach (var commit in visible)
             read.MinAppliedIndex = Math.Max(read.MinAppliedIndex, commit.MinAppliedIndex);
         if (read.MapsKeys)
             read.PendingCommits =
@@ -590,14 +591,16 @@ internal sealed partial class TxnScheduler(ITxnSchedulerHost region, PeerConfig 
             ];
     }
 
-    /// <summary>
-    /// Returns the task to answer a read from a snapshot that is taken now. Its read index is applied.
-    /// </summary>
-    public ReadTask Prepare(ReadRequest read)
+    /// <summary>Returns the task to answer a read from a snapshot that is taken now.</summary>
+    public ReadTask PrepareRead(ReadRequest read, ulong appliedIndex, EmptyRangeCache? cleared, RegionLoad? load)
     {
         read.Timeline?.Enter(RequestStage.ReaderWait);
-        read.InMemoryPessimisticLocks = _memoryLocks.In(region.Term);
-        return new ReadTask(read, RegionWithSafePoint);
+        return new ReadTask(read, _safePoint.Apply(region.Region), load)
+        {
+            InMemoryPessimisticLocks = _memoryLocks.In(region.Term),
+            Cleared = cleared,
+            AppliedIndex = appliedIndex,
+        };
     }
 
     /// <param name="term">

@@ -20,14 +20,9 @@ internal sealed class TxnSchedulerOutput
     public bool WantsNewTimestamp { get; set; }
 }
 
-/// <param name="Region">
-/// The region at the moment when the read was found to be linearizable. Its range bounds scans, and its safe point
-/// bounds the timestamps that may be read.
-/// </param>
-internal readonly record struct ReadTask(ReadRequest Request, Region Region);
+internal sealed record ReadTask(ReadRequest Request, Region Region, RegionLoad? Load = null) : PeerView(Region);
 
-/// <inheritdoc cref="ReadTask"/>
-internal readonly record struct EvaluateCommandTask(LatchedRequest Request, Region Region);
+internal sealed record EvaluateCommandTask(LatchedRequest Request, Region Region) : LeaderView(Region);
 
 /// <summary>The result of a latched request whose keys could not be read.</summary>
 internal sealed record ReadFailure(string Reason);

@@ -43,7 +43,7 @@ public sealed class ReaderTests
 
         public override Error? CheckKeys(Region region) => null;
 
-        public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+        public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
         {
             HasRun = true;
             throw new InsufficientMemoryException();

@@ -145,7 +145,7 @@ public sealed class ReaderTests(ThreeNodes shared)
 
         public override Error? CheckKeys(Region region) => null;
 
-        public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock) =>
+        public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock) =>
             throw new RocksDbException(Marshal.StringToHGlobalAnsi("Corruption: made by a test in 000012.sst"));
 
         public override void Fail(Error error) => _failure = error;
@@ -169,7 +169,7 @@ public sealed class ReaderTests(ThreeNodes shared)
 
         public override bool MayConflictWithBlindWrites => false;
 
-        public override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+        public override void Decide(IDataSnapshot snapshot, LeaderView peer, MonotonicClock clock)
         {
             _hasBegun = true;
             release.Wait();
@@ -196,7 +196,7 @@ public sealed class ReaderTests(ThreeNodes shared)
 
         public override Error? CheckKeys(Region region) => null;
 
-        public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+        public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
         {
             _hasBegun = true;
             release.Wait();

@@ -100,12 +100,12 @@ public sealed class InlineReadsTests : IDisposable
     {
         public override bool IsScan => true;
 
-        public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+        public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
         {
             using var cursor = snapshot.OpenCursor(ColumnFamily.Default, [first], [last, 0]);
             for (cursor.SeekToFirst(); cursor.Valid && !cursor.Value.IsEmpty; cursor.Next())
                 onRow?.Invoke();
-            base.Execute(snapshot, region, clock);
+            base.Execute(snapshot, peer, clock);
         }
     }
 
@@ -121,7 +121,7 @@ public sealed class InlineReadsTests : IDisposable
 
         public override Error? CheckKeys(Region region) => null;
 
-        public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock) =>
+        public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock) =>
             _sent = (snapshot.Get(ColumnFamily.Default, [key])?.Length ?? 0, 1);
 
         public override void Fail(Error error) => throw new NotSupportedException();

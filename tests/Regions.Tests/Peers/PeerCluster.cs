@@ -443,7 +443,9 @@ internal sealed class PeerCluster
                 ((TestRead)read.Request).Serve(Memory);
             foreach (var decision in output.Decisions)
             {
-                ((TestDecision)decision.Request).Decide(Memory, decision.Region);
+                var request = (TestDecision)decision.Request;
+                request.View = decision;
+                request.Decide(Memory, decision.Region);
                 Peer.Requests.Scheduler.Decided(decision.Request, _cluster.Now);
             }
         }
@@ -459,7 +461,7 @@ internal sealed class PeerCluster
 
             foreach (var decision in output.Decisions)
             {
-                decision.Request.Decide(snapshot, decision.Region, clock);
+                decision.Request.Decide(snapshot, decision, clock);
                 Peer.Requests.Scheduler.Decided(decision.Request, _cluster.Now);
             }
         }

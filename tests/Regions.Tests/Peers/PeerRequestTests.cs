@@ -428,8 +428,8 @@ public sealed class PeerRequestTests
         cluster.Tick(40);
         var known = ReadAt(14_000);
         Assert.Equal(At(15_000), known.HighestReadTs);
-        Assert.False(known.RecentWriteFilter!.HasNoneSince(Bytes("a").Span, At(12_000) + 1));
-        Assert.True(known.RecentWriteFilter.HasNoneSince(Bytes("a").Span, At(12_001)));
+        Assert.False(known.View!.RecentWriteFilter!.HasNoneSince(Bytes("a").Span, At(12_000) + 1));
+        Assert.True(known.View.RecentWriteFilter.HasNoneSince(Bytes("a").Span, At(12_001)));
 
         static ulong At(long milliseconds) => (ulong)Protocol.TimestampLayout.Compose(milliseconds, 0);
 

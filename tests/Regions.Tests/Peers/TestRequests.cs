@@ -67,7 +67,7 @@ internal sealed class TestRead(Context context, TimeSpan deadline, string key, u
     public override Error? CheckKeys(Region region) =>
         KeyRanges.Contains(region, _key) ? null : RegionErrors.KeyNotInRegion(_key, region);
 
-    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock) =>
+    public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock) =>
         throw new NotSupportedException();
 
     public override void FailRead(string reason) => Outcome.Set(null, reason);
@@ -86,13 +86,16 @@ internal abstract class TestDecision(Context context, string key) : LatchedReque
 {
     public Outcome Outcome { get; } = new();
 
+    /// <summary>What the peer has passed to the last decision.</summary>
+    public LeaderView? View { get; set; }
+
     protected string Key { get; } = key;
 
     public override IReadOnlyList<ByteString> Keys { get; } = [Requests.Bytes(key)];
 
     public override bool MayConflictWithBlindWrites => true;
 
-    public sealed override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock) =>
+    public sealed override void Decide(IDataSnapshot snapshot, LeaderView peer, MonotonicClock clock) =>
         throw new NotSupportedException();
 
     public abstract void Decide(MemoryStore store, Region region);

@@ -162,7 +162,7 @@ public sealed class BulkRequestTests
         var read = (ReadRequest)Create(new GetRequest { Key = Bytes("k"), Version = 8 }, APIVersion.V1).Request!;
         Assert.Null(read.CheckOpen(closed));
 
-        read.Execute(new DataStateSnapshot(stored), closed, _clock);
+        read.Execute(new DataStateSnapshot(stored), new PeerView(closed), _clock);
 
         Assert.NotNull(Assert.IsType<GetResponse>(_responder.Response).Error);
     }

@@ -131,15 +131,12 @@ public sealed class CheckReadsTests : IDisposable, IResponder
         var check = Create(Request(start, end));
         Assert.Null(check.CheckKeys(_region));
         using var snapshot = _rows.Snapshot();
-        check.Execute(snapshot, _region, new MonotonicClock(TimeProvider.System));
+        check.Execute(snapshot, new PeerView(_region) { Cleared = _cleared }, new MonotonicClock(TimeProvider.System));
         return _response!;
     }
 
     private CheckReads Create(CheckReadsRequest request) =>
-        new(request, TimeSpan.MaxValue, new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEventListener.None))
-        {
-            Cleared = _cleared,
-        };
+        new(request, TimeSpan.MaxValue, new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEventListener.None));
 
     private static CheckReadsRequest Request(string start, string end) =>
         new()

@@ -109,10 +109,9 @@ public sealed class RangeReadTests : IResponder, IDisposable
             request.CountLimit > 0
                 ? new KvCount(request, TimeSpan.MaxValue, scope)
                 : new KvScan(request, TimeSpan.MaxValue, scope);
-        read.Cleared = _cleared;
         using var snapshot = _rows.Snapshot();
         _responses.Clear();
-        _slices = read.ExecuteAllSlices(snapshot, new Region { Id = 1 }, _clock);
+        _slices = read.ExecuteAllSlices(snapshot, new Region { Id = 1 }, _clock, _cleared);
         return Assert.IsType<ScanResponse>(Assert.Single(_responses));
     }
 }

@@ -1,5 +1,6 @@
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Mvcc;
 
 namespace TiKvActors.Regions.Tests.Transactions;
 
@@ -10,13 +11,14 @@ internal static class ReadRequestExtensions
         this ReadRequest read,
         IDataSnapshot snapshot,
         Region region,
-        MonotonicClock clock
+        MonotonicClock clock,
+        EmptyRangeCache? cleared = null
     )
     {
         for (var slices = 1; ; slices++)
         {
             read.HasNextSlice = false;
-            read.Execute(snapshot, region, clock);
+            read.Execute(snapshot, new PeerView(region) { Cleared = cleared }, clock);
             if (!read.HasNextSlice)
                 return slices;
         }

@@ -198,7 +198,7 @@ public sealed class ResponseMemoryTests : IDisposable
         using var snapshot = _rows.Snapshot();
         if (read is LatchedRequest command)
         {
-            command.Decide(snapshot, new Region(), _clock);
+            command.Decide(snapshot, new LeaderView(new Region()), _clock);
             var write = (LatchedDecision.Write)command.Conclude(highestReadTs: null);
             command.Complete();
             Assert.True(write.Bytes == 0 || responder.Responses is [IRegionResponse { RegionError: null }]);

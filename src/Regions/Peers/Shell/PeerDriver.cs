@@ -7,7 +7,6 @@ using TiKvActors.Raft;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Splits;
-using TiKvActors.Storage.Mvcc;
 using TiKvActors.Storage.Stores;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -49,7 +48,6 @@ internal sealed class PeerDriver
     private readonly LogCompaction _compaction;
 
     /// <summary>The ranges without values that the region's applier knows; null if no applier is registered.</summary>
-    private EmptyRangeCache? _cleared;
     private bool _isStopped;
 
     public PeerDriver(
@@ -76,6 +74,7 @@ internal sealed class PeerDriver
         _workers = workers;
         _transport = transport;
         _load = new RegionLoad(context.Counters);
+        _replica.Load = _load;
         _size = new RegionSizeTracker(context.Config.Split.Limits);
         _reporter = new PeerReporter(context, _replica, _raft, _size, _load, transport);
         _splitIds = new SplitIdRequests(context, _replica, peer.Split, transport);
@@ -181,7 +180,7 @@ internal sealed class PeerDriver
             apply.TruncatedState ?? new RaftTruncatedState(),
             merge
         );
-        _cleared = applier.Cleared;
+        _replica.Cleared = applier.Cleared;
         _splitChecker.OnNewApplier();
         _applier.Register(applier);
     }
@@ -215,14 +214,6 @@ internal sealed class PeerDriver
         if (output.Reads.Count > 0 || output.Decisions.Count > 0)
         {
             _context.FailPoints.Hit(RegionFailPoints.BeforeRead);
-            foreach (var read in output.Reads)
-            {
-                read.Request.Cleared = _cleared;
-                read.Request.AppliedIndex = _peer.Replica.AppliedIndex;
-                read.Request.Load = _load;
-            }
-            foreach (var decision in output.Decisions)
-                decision.Request.Cleared = _cleared;
             _workers.Read(output.Reads, output.Decisions);
         }
 

@@ -53,8 +53,9 @@ internal sealed class ExportRows(
     public override Error? CheckOpen(Region region) =>
         request.ImportId != 0 ? ImportFence.CheckClosedBy(region, request.ImportId) : base.CheckOpen(region);
 
-    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
+        var region = peer.Region;
         var response = request.SnapshotId == 0 ? Read(snapshot, region.Id, region, clock) : ReadPinned(region, clock);
         // If there is no memory for the rows, the scope sends a refusal instead.
         Scope.TryReserveRow(response.Rows.Length);

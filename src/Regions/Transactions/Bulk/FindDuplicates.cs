@@ -41,9 +41,9 @@ internal sealed class FindDuplicates(DuplicateDetectRequest request, TimeSpan de
 
     public override Error? CheckKeys(Region region) => CheckKey(region, _start);
 
-    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
-        var end = KeyRanges.MinEnd(_end, region.EndKey);
+        var end = KeyRanges.MinEnd(_end, peer.Region.EndKey);
         using var cursor = snapshot.OpenCursor(ColumnFamily.Write, _start.Span, end.Span, fillCache: false);
         using var values = new MvccReader(snapshot);
         cursor.SeekToFirst();

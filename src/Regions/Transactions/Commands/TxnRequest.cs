@@ -79,19 +79,19 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 
     public override ulong ReleasingStartTs => message is PessimisticRollbackRequest given ? given.StartVersion : 0;
 
-    public override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    public override void Decide(IDataSnapshot snapshot, LeaderView peer, MonotonicClock clock)
     {
-        RecentWriteFilter?.IncludeStored(snapshot, region.Id);
-        using var reader = new MvccReader(snapshot, InMemoryPessimisticLocks)
+        peer.RecentWriteFilter?.IncludeStored(snapshot, peer.Region.Id);
+        using var reader = new MvccReader(snapshot, peer.InMemoryPessimisticLocks)
         {
             Bounds = Keys.Count > 0 && ReadKeys.Count == 0 ? (Keys[0], Keys[^1]) : null,
-            RecentWriteFilter = RecentWriteFilter,
-            KnownLocks = KnownLocks,
-            Cleared = Cleared,
+            RecentWriteFilter = peer.RecentWriteFilter,
+            KnownLocks = peer.KnownLocks,
+            Cleared = peer.Cleared,
         };
         scope.DiscardRows();
         _command.Scope = scope;
-        _decision = _command.Decide(reader, region);
+        _decision = _command.Decide(reader, peer.Region);
         var writes = _decision is TxnDecision.CommitAboveReads or TxnDecision.Respond { Writes: not null };
         if (writes && message is PrewriteRequest prewrite && !Context.NotFillCache)
             CacheNextCommits(prewrite, reader);
@@ -100,11 +100,11 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
         if (!scope.TryReserveRow(MemoryOfLocks(response)))
             _decision = new TxnDecision.Respond(Protocol.ResponseTypeLookup.ResponseTo(message));
         else if (
-            NextOwner is TxnRequest next
+            peer.NextOwner is TxnRequest next
             && _command is Commit commit
             && response is CommitResponse { Error: null }
         )
-            Handover = next.Follow(commit, reader, region);
+            Handover = next.Follow(commit, reader, peer.Region);
     }
 
     /// <summary>Leaves out keys without a value, such as most index entries, which only scans read.</summary>
@@ -178,7 +178,7 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
         {
             case TxnDecision.Respond response:
                 _response = response.Response;
-                return Write(response.Writes) with { AsyncCommitTs = response.AsyncCommitTs };
+                return Write(response.Writes, response.AsyncCommitTs);
             case TxnDecision.Next next:
                 _next = next.Command;
                 return Write(next.Writes);
@@ -220,11 +220,12 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 
     public override void FailRead(string reason) => scope.Responder.Respond(scope.Fail(message, reason));
 
-    private static LatchedDecision.Write Write(TxnWriteBatch? writes) =>
+    private static LatchedDecision.Write Write(TxnWriteBatch? writes, ulong asyncCommitTs = 0) =>
         writes is null
             ? new LatchedDecision.Write([], 0)
             : new LatchedDecision.Write(writes.Mutations, writes.Bytes)
             {
+                AsyncCommitTs = asyncCommitTs,
                 Unlocked = writes.Unlocked,
                 Locked = writes.Locked,
                 Pessimistic = writes.Pessimistic,

@@ -77,7 +77,7 @@ internal sealed class RawGet(RawGetRequest request, TimeSpan deadline, RequestSc
 
     public override Error? CheckKeys(Region region) => CheckKey(region, _key);
 
-    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
         var live = ReadLive(snapshot, RawRequestValidator.Family(request.Cf), _key, clock.UnixMilliseconds);
         Scope.Respond(
@@ -97,7 +97,7 @@ internal sealed class RawGetTtl(RawGetKeyTTLRequest request, TimeSpan deadline, 
 
     public override Error? CheckKeys(Region region) => CheckKey(region, _key);
 
-    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
         var live = ReadLive(snapshot, RawRequestValidator.Family(request.Cf), _key, clock.UnixMilliseconds);
         Scope.Respond(
@@ -119,7 +119,7 @@ internal sealed class RawBatchGet(RawBatchGetRequest request, TimeSpan deadline,
 
     public override Error? CheckKeys(Region region) => CheckKeys(region, _keys);
 
-    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
         var response = new RawBatchGetResponse();
         var pairs = new BatchGetCollector(response.Pairs, Scope.MaxResponseBytes);
@@ -162,14 +162,14 @@ internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, Request
     public override Error? CheckKeys(Region region) =>
         RawRowScanner.CheckStart(region, request.Reverse ? _upper : _lower, request.Reverse);
 
-    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
         Scope.DiscardRows();
         var scan = new RawRowScanner(
             snapshot,
             Mode,
             RawRequestValidator.Family(request.Cf),
-            region,
+            peer.Region,
             _lower,
             _upper,
             request.Reverse,
@@ -208,7 +208,7 @@ internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadlin
 
     public override Error? CheckKeys(Region region) => CheckStarts(region, request.Ranges, request.Reverse);
 
-    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
         var response = new RawBatchScanResponse();
         var left = Scope.MaxResponseBytes;
@@ -219,7 +219,7 @@ internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadlin
                 snapshot,
                 Mode,
                 RawRequestValidator.Family(request.Cf),
-                region,
+                peer.Region,
                 RegionKey(lower),
                 RegionKey(upper),
                 request.Reverse,
@@ -248,7 +248,7 @@ internal sealed class RawChecksumRead(RawChecksumRequest request, TimeSpan deadl
 
     public override Error? CheckKeys(Region region) => CheckStarts(region, request.Ranges, isReverse: false);
 
-    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
         var sum = new RangeChecksum();
         var maxBytes = request is { MayPause: true, Ranges.Count: 1 } ? BytesPerRequest : long.MaxValue;
@@ -260,7 +260,7 @@ internal sealed class RawChecksumRead(RawChecksumRequest request, TimeSpan deadl
                 snapshot,
                 Mode,
                 ColumnFamily.Default,
-                region,
+                peer.Region,
                 RegionKey(range.StartKey),
                 RegionKey(range.EndKey),
                 isReverse: false,

@@ -94,7 +94,7 @@ internal sealed class RawCompareAndSwap(RawCASRequest request, TimeSpan deadline
 
     public override int AddedBytes => request.Delete ? 0 : request.Key.Length + request.Value.Length;
 
-    public override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    public override void Decide(IDataSnapshot snapshot, LeaderView peer, MonotonicClock clock)
     {
         _now = clock.UnixMilliseconds;
         if (snapshot.Get(RawRequestValidator.Family(request.Cf), _keys[0].Span) is { } stored)

@@ -76,12 +76,12 @@ internal sealed class CheckReads : ClientRead
             );
     }
 
-    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
         // Below the safe point, a deletion may be gone together with the versions that it has hidden.
-        if (_request.StartVersion < region.GcSafePoint)
+        if (_request.StartVersion < peer.Region.GcSafePoint)
         {
-            FailRead(BelowSafePointError.Describe(_request.StartVersion, region.GcSafePoint));
+            FailRead(BelowSafePointError.Describe(_request.StartVersion, peer.Region.GcSafePoint));
             return;
         }
 
@@ -90,12 +90,12 @@ internal sealed class CheckReads : ClientRead
             snapshot,
             _request.StartVersion,
             _request.CommitVersion,
-            Cleared,
+            peer.Cleared,
             MaxKeys
         );
         foreach (var (start, end, isOneKey) in _ranges)
         {
-            response.Error = FindRangeDeletion(region, start, end)
+            response.Error = FindRangeDeletion(peer.Region, start, end)
                 ?? (isOneKey ? search.InKey(start) : search.InRange(start, end));
             if (response.Error is not null || search.StoppedAt is not null)
                 break;

@@ -1,7 +1,6 @@
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Protocol.Metapb;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
 
@@ -37,29 +36,26 @@ internal abstract class SnapshotRead(
 {
     protected ReadView View { get; } = new(version, request.Context, needsCommitTs);
 
-    /// <summary>True if the snapshot that the request is reading certainly has no locks in the region.</summary>
-    protected bool HasNoLocks => Cleared?.HasNoLocks(AppliedIndex) == true;
-
     public sealed override ulong ReadTs => View.Timestamp;
 
     public sealed override bool IsOfSnapshot => true;
 
-    public sealed override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    public sealed override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
-        var safePoint = region.GcSafePoint;
+        var safePoint = peer.Region.GcSafePoint;
         // A follower's appliers may be ahead of the region state with which the peer checked the read,
         // so the safe point may be higher already. On a leader that happens only when an import discards its rows.
         if (
-            (Context.ReplicaRead || Context.StaleRead || region.IsImporting)
-            && snapshot.ReadRegionState(region.Id) is { Region: { } stored }
+            (Context.ReplicaRead || Context.StaleRead || peer.Region.IsImporting)
+            && snapshot.ReadRegionState(peer.Region.Id) is { Region: { } stored }
         )
             safePoint = Math.Max(safePoint, stored.GcSafePoint);
         if (View.Timestamp < safePoint)
             FailRead(BelowSafePointError.Describe(View.Timestamp, safePoint));
         else
-            Read(snapshot, region, clock);
+            Read(snapshot, peer, clock);
     }
 
     /// <inheritdoc cref="ReadRequest.Execute"/>
-    protected abstract void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock);
+    protected abstract void Read(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock);
 }

@@ -143,12 +143,12 @@ internal sealed class CoprocessorRead : SnapshotRead
             : CheckKey(region, start)
                 ?? (KeyRanges.ContainsAsEnd(region, end) ? null : RegionErrors.KeyNotInRegion(end, region));
 
-    protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    protected override void Read(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
         var began = clock.Now;
         _firstSliceAt ??= began;
         _isPageTimeUp = began - _firstSliceAt >= _pageTime;
-        _guard ??= new RowGuard(RowMemory, KeyspaceKeys.IdOfRegionKey(region.StartKey.Span), () =>
+        _guard ??= new RowGuard(RowMemory, KeyspaceKeys.IdOfRegionKey(peer.Region.StartKey.Span), () =>
             IsCanceled || clock.Now >= Deadline
         );
         try
@@ -156,7 +156,7 @@ internal sealed class CoprocessorRead : SnapshotRead
             var outcome =
                 _handler is null && !TryStart(clock)
                     ? Outcome.Failed
-                    : RunSlice(snapshot, () => clock.Now - began >= SliceTime);
+                    : RunSlice(snapshot, peer, () => clock.Now - began >= SliceTime);
             _elapsed += clock.Now - began;
             HasNextSlice = outcome == Outcome.SliceIsOver;
             if (HasNextSlice)
@@ -222,13 +222,13 @@ internal sealed class CoprocessorRead : SnapshotRead
         return CoprocessorHandler.Create(_request.Tp, _request.Data, seed, _startedAt, _nonce, Budget);
     }
 
-    private Outcome RunSlice(IDataSnapshot snapshot, Func<bool> isTimeUp)
+    private Outcome RunSlice(IDataSnapshot snapshot, PeerView peer, Func<bool> isTimeUp)
     {
         using var points = new MvccReader(snapshot);
         while (_current < _ranges.Count)
         {
             var (start, end) = _ranges[_current];
-            var outcome = IsOneKey(start, end) ? Get(points, start) : Scan(snapshot, isTimeUp);
+            var outcome = IsOneKey(start, end) ? Get(points, start) : Scan(snapshot, peer, isTimeUp);
             if (outcome is Outcome.Failed or Outcome.SliceIsOver)
                 return outcome;
             _current = outcome == Outcome.ScanIsOver ? _ranges.Count : _current + 1;
@@ -272,7 +272,7 @@ internal sealed class CoprocessorRead : SnapshotRead
         return row is { Value: null, Error: null } ? Outcome.Continue : Take(key.Span, row);
     }
 
-    private Outcome Scan(IDataSnapshot snapshot, Func<bool> isTimeUp)
+    private Outcome Scan(IDataSnapshot snapshot, PeerView peer, Func<bool> isTimeUp)
     {
         var (start, end) = _ranges[_current];
         var expected = Math.Min(
@@ -288,8 +288,8 @@ internal sealed class CoprocessorRead : SnapshotRead
             !_handler.NeedsValues,
             !Context.NotFillCache,
             uint.CreateSaturating(expected),
-            Cleared,
-            AppliedIndex
+            peer.Cleared,
+            peer.AppliedIndex
         );
         while (true)
         {

@@ -1,6 +1,5 @@
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Protocol.Metapb;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
 
@@ -18,13 +17,14 @@ internal sealed class KvCount(ScanRequest request, TimeSpan deadline, RequestSco
     /// <summary>Longer than a slice, because the next step costs a round trip.</summary>
     private static readonly TimeSpan _stepTime = 2 * SliceTime;
 
-    protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    protected override void Read(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
         var response = new ScanResponse { Count = 0 };
         var stepEnd = clock.Now + _stepTime;
-        foreach (var part in PartsIn(region))
+        var limit = uint.CreateSaturating(Request.CountLimit);
+        foreach (var part in PartsIn(peer.Region))
         {
-            using var scanner = OpenScanner(snapshot, part, keysOnly: true, uint.CreateSaturating(Request.CountLimit));
+            using var scanner = OpenScanner(snapshot, peer, part, keysOnly: true, limit);
             Count(scanner, response, stepEnd, clock);
             if (!response.CountEnd.IsEmpty)
                 break;

@@ -28,9 +28,9 @@ internal sealed class KvGet(GetRequest request, TimeSpan deadline, RequestScope 
 
     public override Error? CheckKeys(Region region) => CheckKey(region, _key);
 
-    protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    protected override void Read(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
-        using var reader = new MvccReader(snapshot) { Bounds = (_key, _key), HasNoLocks = HasNoLocks };
+        using var reader = new MvccReader(snapshot) { Bounds = (_key, _key), HasNoLocks = peer.HasNoLocks };
         var row = reader.Read(_key.Span, View);
         var response = row switch
         {
@@ -44,9 +44,9 @@ internal sealed class KvGet(GetRequest request, TimeSpan deadline, RequestScope 
         };
         if (row.Value is not null && request.Mapping is { } mapping)
         {
-            using var others = new MvccReader(snapshot) { HasNoLocks = HasNoLocks };
+            using var others = new MvccReader(snapshot) { HasNoLocks = peer.HasNoLocks };
             var roomBytes = Scope.MaxResponseBytes - response.CalculateSize();
-            var mapper = new MappedReader(mapping, others, View, region, PendingCommits, roomBytes);
+            var mapper = new MappedReader(mapping, others, View, peer.Region, PendingCommits, roomBytes);
             if (mapper.Read(request.Key, row.Value) is { } mapped)
                 response.MappedValue = mapped;
         }
@@ -72,12 +72,12 @@ internal sealed class KvBatchGet(BatchGetRequest request, TimeSpan deadline, Req
 
     public override Error? CheckKeys(Region region) => CheckKeys(region, _keys);
 
-    protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    protected override void Read(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
         Scope.DiscardRows();
         var response = new BatchGetResponse();
         var pairs = new BatchGetCollector(response.Pairs, Scope.MaxResponseBytes);
-        using var reader = new MvccReader(snapshot) { HasNoLocks = HasNoLocks };
+        using var reader = new MvccReader(snapshot) { HasNoLocks = peer.HasNoLocks };
         var bytes = 0L;
         for (var i = 0; i < _keys.Length; i++)
         {

@@ -32,12 +32,12 @@ internal sealed class KvLatestScan(ScanRequest request, TimeSpan deadline, Reque
                 Context: { IsolationLevel: IsolationLevel.RccheckTs, ReplicaRead: false, StaleRead: false },
             };
 
-    protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    protected override void Read(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
         Scope.DiscardRows();
         var response = new ScanResponse { IsLatest = true };
         var page = new ScanPage(response.Pairs, Scope.MaxResponseBytes, Request.Reverse);
-        var isWhole = HasRange(snapshot, region) && TryScan(snapshot, region, page) && TryMap(snapshot, region, page);
+        var isWhole = HasRange(snapshot, peer.Region) && TryScan(snapshot, peer, page) && TryMap(snapshot, peer, page);
         Scope.Respond(isWhole ? response : new ScanResponse { IsLatest = false });
     }
 
@@ -46,11 +46,11 @@ internal sealed class KvLatestScan(ScanRequest request, TimeSpan deadline, Reque
         snapshot.ReadRegionState(region.Id)?.Region is not { } stored
         || stored.RegionEpoch.Version == region.RegionEpoch.Version;
 
-    private bool TryScan(IDataSnapshot snapshot, Region region, ScanPage page)
+    private bool TryScan(IDataSnapshot snapshot, PeerView peer, ScanPage page)
     {
-        foreach (var part in PartsIn(region))
+        foreach (var part in PartsIn(peer.Region))
         {
-            using var scanner = OpenScanner(snapshot, part, Request.KeyOnly, Request.Limit - (uint)page.Count);
+            using var scanner = OpenScanner(snapshot, peer, part, Request.KeyOnly, Request.Limit - (uint)page.Count);
             while (page.Count < Request.Limit)
             {
                 var step = scanner.MoveNext(maxKeys: 1);

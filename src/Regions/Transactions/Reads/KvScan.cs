@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Protocol.Metapb;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
 
@@ -28,13 +27,13 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
 
     public override bool CanRunInline => Request.Limit <= MaxInlineRows && !Context.NotFillCache;
 
-    protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    protected override void Read(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
         var page = _pausedAt is null ? Begin() : _page!;
         var sliceEnd = IsInline ? TimeSpan.MaxValue : clock.Now + SliceTime;
-        foreach (var part in PartsIn(region, after: _pausedAt))
+        foreach (var part in PartsIn(peer.Region, after: _pausedAt))
         {
-            using var scanner = OpenScanner(snapshot, part, Request.KeyOnly, Request.Limit - (uint)page.Count);
+            using var scanner = OpenScanner(snapshot, peer, part, Request.KeyOnly, Request.Limit - (uint)page.Count);
             while (page.Count < Request.Limit)
             {
                 var step = scanner.MoveNext(maxKeys: 1);
@@ -50,7 +49,7 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
             }
         }
 
-        TryMap(snapshot, region, page);
+        TryMap(snapshot, peer, page);
         Respond(page);
     }
 

@@ -35,17 +35,17 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
     /// <summary>Also accepts the scan during an import, which looks for locks itself, and must not delay GC.</summary>
     public override Error? CheckOpen(Region region) => region.IsImporting ? null : base.CheckOpen(region);
 
-    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
         var response = new ScanLockResponse();
         var left = Scope.MaxResponseBytes;
-        using var reader = new MvccReader(snapshot, InMemoryPessimisticLocks);
+        using var reader = new MvccReader(snapshot, peer.InMemoryPessimisticLocks);
         foreach (var (start, end) in _parts)
         {
             foreach (
                 var (key, found) in reader.ReadLocks(
-                    KeyRanges.MaxStart(start, region.StartKey),
-                    KeyRanges.MinEnd(end, region.EndKey)
+                    KeyRanges.MaxStart(start, peer.Region.StartKey),
+                    KeyRanges.MinEnd(end, peer.Region.EndKey)
                 )
             )
             {

@@ -22,9 +22,9 @@ internal sealed class MvccGetByKey(MvccGetByKeyRequest request, TimeSpan deadlin
 
     public override Error? CheckKeys(Region region) => CheckKey(region, _key);
 
-    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
-        if (MvccInfos.Read(snapshot, _key, InMemoryPessimisticLocks, Scope) is { } info)
+        if (MvccInfos.Read(snapshot, _key, peer.InMemoryPessimisticLocks, Scope) is { } info)
             Scope.Respond(new MvccGetByKeyResponse { Info = info });
         else
             FailRead(MvccInfos.TooLarge(Scope));
@@ -49,16 +49,16 @@ internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan
 
     public override Error? CheckKeys(Region region) => null;
 
-    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
+    public override void Execute(IDataSnapshot snapshot, PeerView peer, MonotonicClock clock)
     {
         foreach (var part in _parts)
         {
-            var start = KeyRanges.MaxStart(part.Start, region.StartKey);
-            var end = KeyRanges.MinEnd(part.End, region.EndKey);
-            var key = FindLock(snapshot, start, end) ?? FindWrite(snapshot, start, end);
+            var start = KeyRanges.MaxStart(part.Start, peer.Region.StartKey);
+            var end = KeyRanges.MinEnd(part.End, peer.Region.EndKey);
+            var key = FindLock(snapshot, peer, start, end) ?? FindWrite(snapshot, start, end);
             if (key is null)
                 continue;
-            if (MvccInfos.Read(snapshot, key, InMemoryPessimisticLocks, Scope) is { } info)
+            if (MvccInfos.Read(snapshot, key, peer.InMemoryPessimisticLocks, Scope) is { } info)
                 Scope.Respond(new MvccGetByStartTsResponse { Key = RegionKeys.ToTxnKey(key), Info = info });
             else
                 FailRead(MvccInfos.TooLarge(Scope));
@@ -68,9 +68,9 @@ internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan
         Scope.Respond(new MvccGetByStartTsResponse());
     }
 
-    private ByteString? FindLock(IDataSnapshot snapshot, ByteString start, ByteString end)
+    private ByteString? FindLock(IDataSnapshot snapshot, PeerView peer, ByteString start, ByteString end)
     {
-        using var reader = new MvccReader(snapshot, InMemoryPessimisticLocks);
+        using var reader = new MvccReader(snapshot, peer.InMemoryPessimisticLocks);
         return reader
             .ReadLocks(start, end)
             .Where(l => l.Lock.StartTs == request.StartTs)

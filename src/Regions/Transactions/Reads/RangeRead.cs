@@ -55,15 +55,15 @@ internal abstract class RangeRead(ScanRequest request, TimeSpan deadline, Reques
 
     /// <summary>Gives the pairs of a complete page their mapped values, if the request asks for them.</summary>
     /// <returns>False if a value is omitted.</returns>
-    protected bool TryMap(IDataSnapshot snapshot, Region region, ScanPage page)
+    protected bool TryMap(IDataSnapshot snapshot, PeerView peer, ScanPage page)
     {
         if (request.Mapping is not { } mapping)
             return true;
         // A value may have the name.
         if (request.KeyOnly)
             return false;
-        using var reader = new MvccReader(snapshot) { HasNoLocks = HasNoLocks };
-        var mapper = new MappedReader(mapping, reader, View, region, PendingCommits, page.BytesLeft);
+        using var reader = new MvccReader(snapshot) { HasNoLocks = peer.HasNoLocks };
+        var mapper = new MappedReader(mapping, reader, View, peer.Region, PendingCommits, page.BytesLeft);
         var isComplete = true;
         foreach (var pair in page.Pairs)
         {
@@ -80,6 +80,7 @@ internal abstract class RangeRead(ScanRequest request, TimeSpan deadline, Reques
 
     protected SnapshotScanner OpenScanner(
         IDataSnapshot snapshot,
+        PeerView peer,
         (ByteString Start, ByteString End) part,
         bool keysOnly,
         uint expectedKeys
@@ -93,7 +94,7 @@ internal abstract class RangeRead(ScanRequest request, TimeSpan deadline, Reques
             keysOnly,
             !Context.NotFillCache,
             expectedKeys,
-            Cleared,
-            AppliedIndex
+            peer.Cleared,
+            peer.AppliedIndex
         );
 }
