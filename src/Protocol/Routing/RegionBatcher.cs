@@ -14,19 +14,13 @@ internal readonly record struct BatchKey(int Index, ByteString RequestKey, int B
         return items;
     }
 
-    /// <summary>
-    /// Copies the values that a store returned to the places of their items. Items without a value keep what they have.
-    /// </summary>
-    public static void TakeValues(IReadOnlyList<BatchKey> share, IEnumerable<KvPair> pairs, byte[]?[] values)
+    /// <summary>Returns the values that a store has found, by their keys.</summary>
+    public static Dictionary<ByteString, ByteString> ByKey(IReadOnlyCollection<KvPair> pairs)
     {
-        var found = new Dictionary<ByteString, ByteString>(SeededHashComparer.Instance);
+        var found = new Dictionary<ByteString, ByteString>(pairs.Count, SeededHashComparer.Instance);
         foreach (var pair in pairs)
             found[pair.Key] = pair.Value;
-        foreach (var item in share)
-        {
-            if (found.TryGetValue(item.RequestKey, out var value))
-                values[item.Index] = value.ToByteArray();
-        }
+        return found;
     }
 }
 

@@ -55,7 +55,7 @@ internal sealed class IndexedAccounts(StoreCluster cluster, TikvClient client)
         );
         _world.Coverage.Count(Probes[pairs is null ? 1 : 0]);
         if (pairs is not null)
-            Check([.. pairs.Select(pair => (UserKeyOf(pair.Key), pair.MappedValue.ToByteArray()))]);
+            Check([.. pairs.Select(entry => ((TikvBytes)entry.Pair.Key, entry.Mapped!))]);
     }
 
     /// <summary>A second read shows whether the first one has missed a commit that was in progress.</summary>
@@ -64,17 +64,15 @@ internal sealed class IndexedAccounts(StoreCluster cluster, TikvClient client)
         using var snapshot = await client.Transactions.SnapshotAsync();
         var reader = ReaderHandle.Open(snapshot);
         var entries = await reader.ScanMappedAsync(_entries.Bounds, null, Mapping, default).ToListAsync();
-        var keys = entries.ConvertAll(entry => (TikvBytes)_table.Records.KeyOf(_entries.OwnerOf(entry)!.Value));
-        var mapped = await snapshot.BatchGetAsync(keys);
+        var keys = entries.ConvertAll(entry => (TikvBytes)_table.Records.KeyOf(_entries.OwnerOf(entry.Pair)!.Value));
         var read = await snapshot.BatchGetAsync(keys);
-        cluster.Checker.Check(mapped.Zip(read).All(both => both.First.SequenceEqual(both.Second)), () =>
-            $"a mapped value differs from its snapshot {snapshot.Timestamp}"
+        cluster.Checker.Check(
+            entries.Zip(read).All(both => both.First.Mapped?.SequenceEqual(both.Second) != false),
+            () => $"a mapped value differs from its snapshot {snapshot.Timestamp}"
         );
-        Check([.. entries.Zip(mapped, (entry, value) => ((TikvBytes)entry.Key, value!))]);
+        Check([.. entries.Zip(read, (entry, value) => ((TikvBytes)entry.Pair.Key, value!))]);
         _world.Coverage.Count(Probes[2]);
     }
-
-    private TikvBytes UserKeyOf(ByteString requestKey) => client.TxnContext.Keys.ToUserKey(requestKey);
 
     private async Task<Account> ChangeAsync(ITransaction transaction, int id, int amount)
     {

@@ -65,9 +65,9 @@ internal sealed class JobCompleter(ITransactionClient transactions, QueueTable t
         var schema = table.Jobs.Schema;
         await using var transaction = await transactions.BeginAsync(_options).ConfigureAwait(false);
         var tables = TableTransaction.Of(transaction);
-        var stored = await schema
-            .LoadAsync(transaction, jobs.ConvertAll(job => new TupleKey(job.Id)), CancellationToken.None)
-            .ConfigureAwait(false);
+        var keys = jobs.ConvertAll(job => new TupleKey(job.Id));
+        var values = await transaction.BatchGetAsync(keys.ConvertAll(schema.StoredKeyOf)).ConfigureAwait(false);
+        var stored = schema.ReadAll(keys, values, transaction.Serializer);
         var rows = new List<Row>();
         var claims = new HashSet<(string, ulong)>();
         foreach (var (job, row) in jobs.Zip(stored))

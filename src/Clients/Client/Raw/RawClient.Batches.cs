@@ -44,7 +44,9 @@ internal sealed partial class RawClient
                                 .ConfigureAwait(false);
                             if (response is null)
                                 return share;
-                            BatchKey.TakeValues(share, response.Pairs, values);
+                            var found = BatchKey.ByKey(response.Pairs);
+                            foreach (var item in share)
+                                values[item.Index] = found.GetValueOrDefault(item.RequestKey)?.ToByteArray();
                             return [];
                         },
                         hasLargeResponses: true

@@ -156,11 +156,17 @@ internal sealed class IndexSchema(
             throw TableSchema.Unstable(ToString(), row.Key);
     }
 
-    /// <returns>The record that an entry holds; null if it holds none, or one that doesn't have this entry.</returns>
-    public Row? ReadCopy(Pair entry, ITikvSerializer serializer) =>
-        IsCovering && TupleEncoding.TryReadParts(entry.Value) is [List<object?> owner, byte[] record]
-            ? ReadIfMatching(entry, TupleKey.FromParts(owner), record, serializer)
+    /// <summary>Returns the record that an entry holds, or that has come with it.</summary>
+    /// <returns>Null if there is none, or one that doesn't have this entry.</returns>
+    public Row? ReadAttached(MappedPair entry, ITikvSerializer serializer)
+    {
+        var (pair, mapped) = entry;
+        if (mapped is not null)
+            return Section.OwnerOf(pair) is { } named ? ReadIfMatching(pair, named, mapped, serializer) : null;
+        return IsCovering && TupleEncoding.TryReadParts(pair.Value) is [List<object?> owner, byte[] record]
+            ? ReadIfMatching(pair, TupleKey.FromParts(owner), record, serializer)
             : null;
+    }
 
     /// <returns>Null if the record doesn't have the entry.</returns>
     public Row? ReadIfMatching(Pair entry, TupleKey owner, byte[] record, ITikvSerializer serializer)

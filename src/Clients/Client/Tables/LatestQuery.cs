@@ -1,7 +1,5 @@
-using Google.Protobuf.Collections;
 using TiKvActors.Client.Reads;
 using TiKvActors.Client.Transactions;
-using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tables;
 
@@ -51,23 +49,18 @@ internal sealed class LatestQuery(TxnContext context, TableSchema table, Definit
     public async Task<(bool IsCertain, Row? Row)> FindAsync(TupleKey value, CancellationToken cancellation)
     {
         TikvBytes key = index!.Section.KeyOf(value);
-        var (stored, record) = await LatestGet
+        var found = await LatestGet
             .RunAsync(context, key, index.MappingIn(context), cancellation)
             .ConfigureAwait(false);
-        if (stored is null)
+        if (found.With(key) is not { } entry)
             return (IsLeased, null);
-
-        var entry = new Pair(key.ToArray(), stored);
-        var row = index.ReadCopy(entry, Serializer);
-        if (row is null && index.Section.OwnerOf(entry) is { } owner)
+        if (entry.Mapped is null && !index.IsCovering && index.Section.OwnerOf(entry.Pair) is { } owner)
         {
-            if (record is null)
-                (record, _) = await LatestGet
-                    .RunAsync(context, table.StoredKeyOf(owner), mapping: null, cancellation)
-                    .ConfigureAwait(false);
-            row = record is null ? null : index.ReadIfMatching(entry, owner, record, Serializer);
+            var record = LatestGet.RunAsync(context, table.StoredKeyOf(owner), mapping: null, cancellation);
+            entry = MappedPair.Of(key, found.Value!, (await record.ConfigureAwait(false)).Value);
         }
 
+        var row = index.ReadAttached(entry, Serializer);
         return (row is not null && IsLeased, row);
     }
 
@@ -93,21 +86,17 @@ internal sealed class LatestQuery(TxnContext context, TableSchema table, Definit
             .ConfigureAwait(false);
         if (pairs is null || !IsLeased)
             return null;
-        var next = isPage ? ContinuationToken.EndPage(pairs, options, KeyOf) : null;
-        return TryRead<T>(pairs) is { } records ? new Page<T>(records, next) : null;
-    }
-
-    private byte[] KeyOf(KvPair pair) => context.Keys.ToUserKey(pair.Key).ToArray();
-
-    /// <returns>Null if a pair is not what it should be. A snapshot tells why.</returns>
-    private List<T>? TryRead<T>(RepeatedField<KvPair> pairs)
-    {
+        var next = isPage ? ContinuationToken.EndPage(pairs, options, found => found.Pair.Key) : null;
         var records = new List<T>(pairs.Count);
         try
         {
-            for (var i = 0; i < pairs.Count; i++)
+            foreach (var found in pairs)
             {
-                if (Read(pairs[i]) is not { } row)
+                // A snapshot tells why a pair is not what it should be.
+                var row = index is null
+                    ? table.ReadIfRecord(found.Pair, Serializer)
+                    : index.ReadAttached(found, Serializer);
+                if (row is null)
                     return null;
                 records.Add((T)row.Record);
             }
@@ -118,18 +107,6 @@ internal sealed class LatestQuery(TxnContext context, TableSchema table, Definit
             return null;
         }
 
-        return records;
-    }
-
-    private Row? Read(KvPair stored)
-    {
-        var pair = new Pair(KeyOf(stored), stored.Value.ToByteArray());
-        if (index is null)
-            return table.ReadIfRecord(pair, Serializer);
-        if (!stored.HasMappedValue)
-            return index.ReadCopy(pair, Serializer);
-        return index.Section.OwnerOf(pair) is { } owner
-            ? index.ReadIfMatching(pair, owner, stored.MappedValue.ToByteArray(), Serializer)
-            : null;
+        return new Page<T>(records, next);
     }
 }

@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using TiKvActors.Client.Reads;
+using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 
@@ -30,8 +31,11 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, Tuple
     public async Task<Row?> GetAsync(ITransactionalReader reader, TupleKey key, CancellationToken cancellation)
     {
         using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
-        var value = await view.GetAsync(table.StoredKeyOf(key), cancellation).ConfigureAwait(false);
-        return value is null ? null : view.Visible(table.Read(key, value, view.Serializer));
+        var storedKey = table.StoredKeyOf(key);
+        var found = await view.GetAsync(storedKey, cancellation).ConfigureAwait(false);
+        return found.With(storedKey) is { } record
+            ? view.Visible(table.Read(key, record.Pair.Value, view.Serializer))
+            : null;
     }
 
     public async Task<IReadOnlyList<T?>> BatchGetAsync(
@@ -41,8 +45,8 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, Tuple
     )
     {
         using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
-        var rows = await table.LoadAsync(view, keys, cancellation).ConfigureAwait(false);
-        return rows.ConvertAll(row => (T?)view.Visible(row)?.Record);
+        var values = await view.BatchGetAsync(keys.ConvertAll(table.StoredKeyOf), cancellation).ConfigureAwait(false);
+        return table.ReadAll(keys, values, view.Serializer).ConvertAll(row => (T?)view.Visible(row)?.Record);
     }
 
     public async Task<T?> LockAsync(
@@ -71,9 +75,9 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, Tuple
 
         using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
         TikvBytes key = view.Index!.Section.KeyOf(value);
-        if (await view.GetAsync(key, cancellation).ConfigureAwait(false) is not { } entry)
+        if ((await view.GetAsync(key, cancellation).ConfigureAwait(false)).With(key) is not { } entry)
             return null;
-        var rows = await view.LoadFirstAsync([new Pair(key.ToArray(), entry)], cancellation).ConfigureAwait(false);
+        var rows = await view.LoadFirstAsync([entry], cancellation).ConfigureAwait(false);
         return (T?)view.Visible(rows[0])?.Record;
     }
 
@@ -142,9 +146,18 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, Tuple
             return new Page<T>([.. visible.Select(found => (T)found.Row.Record)], next);
         }
 
-        var page = await view.ScanPageAsync(keys, token, options, cancellation).ConfigureAwait(false);
+        var page = await ContinuationToken
+            .PageAsync(
+                keys,
+                token,
+                options,
+                (rest, more) => view.ScanAsync(rest, more, cancellation),
+                found => found.Pair.Key,
+                cancellation
+            )
+            .ConfigureAwait(false);
         var records = new List<T>();
-        for (List<Pair> rest = [.. page.Items]; rest.Count > 0; )
+        for (List<MappedPair> rest = [.. page.Items]; rest.Count > 0; )
         {
             var rows = await view.LoadFirstAsync(rest, cancellation).ConfigureAwait(false);
             records.AddRange(rows.OfType<Row>().Select(row => (T)row.Record));
@@ -211,7 +224,7 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, Tuple
             ? KeysOf(view.Index, range)
             : ContinuationToken.RestAfter(KeysOf(view.Index, range), after);
         return await view.ScanAsync(keys, new ScanOptions { Limit = limit }, cancellation)
-            .Select(pair => new StoredEntry(view.Index!, pair))
+            .Select(found => new StoredEntry(view.Index!, found.Pair))
             .ToListAsync(cancellation)
             .ConfigureAwait(false);
     }
@@ -285,7 +298,7 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, Tuple
         );
         if (index is null)
         {
-            await foreach (var pair in pairs.ConfigureAwait(false))
+            await foreach (var (pair, _) in pairs.ConfigureAwait(false))
             {
                 if (view.Visible(table.ReadIfRecord(pair, view.Serializer)) is not { } record)
                     continue;
@@ -298,14 +311,14 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, Tuple
         }
 
         await using var cursor = pairs.ConfigureAwait(false).GetAsyncEnumerator();
-        var batch = new List<Pair>();
+        var batch = new List<MappedPair>();
         for (var wanted = FirstBatchEntries; ; wanted = MaxBatchEntries)
         {
-            var bytes = batch.Sum(pair => (long)pair.Value.Length);
+            var bytes = batch.Sum(found => found.Bytes);
             while (batch.Count < wanted && bytes < TableJob.MaxBatchBytes && await cursor.MoveNextAsync())
             {
                 batch.Add(cursor.Current);
-                bytes += cursor.Current.Value.Length;
+                bytes += cursor.Current.Bytes;
             }
 
             if (batch.Count == 0)
@@ -315,7 +328,7 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, Tuple
             {
                 if (view.Visible(rows[i]) is not { } row)
                     continue;
-                yield return (batch[i].Key, row);
+                yield return (batch[i].Pair.Key, row);
                 if (--left == 0)
                     yield break;
             }

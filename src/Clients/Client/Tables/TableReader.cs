@@ -59,7 +59,7 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IBo
         }
     }
 
-    public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken) =>
+    public Task<MappedValue> GetAsync(TikvBytes key, CancellationToken cancellationToken) =>
         LeaveQueue(_source.GetMappedAsync(key, _mapping, cancellationToken));
 
     public Task<long> CountAsync(KeyRange range, int? limit, CancellationToken cancellationToken) =>
@@ -70,21 +70,20 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IBo
         CancellationToken cancellationToken
     ) => WithOriginalsAsync(keys, _source.BatchGetAsync(keys, cancellationToken));
 
-    Task<IReadOnlyList<byte[]?>> IBoundedReader.BatchGetFirstAsync(
+    public Task<IReadOnlyList<byte[]?>> BatchGetFirstAsync(
         IReadOnlyList<TikvBytes> keys,
         CancellationToken cancellationToken
     ) => WithOriginalsAsync(keys, _source.BatchGetFirstAsync(keys, cancellationToken));
 
-    public async IAsyncEnumerable<Pair> ScanAsync(
-        TikvBytes start,
-        TikvBytes end,
+    public async IAsyncEnumerable<MappedPair> ScanAsync(
+        KeyRange range,
         ScanOptions? options,
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
         if (options is { KeysOnly: true })
             throw new InvalidRequestException("a table or an index returns records: don't set KeysOnly");
-        var scan = _source.ScanMappedAsync(new(start, end), options, _mapping, cancellationToken).ConfigureAwait(false);
+        var scan = _source.ScanMappedAsync(range, options, _mapping, cancellationToken).ConfigureAwait(false);
         await using var pairs = scan.GetAsyncEnumerator();
         while (await LeaveQueue(pairs.MoveNextAsync()))
             yield return pairs.Current;
@@ -92,20 +91,28 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IBo
 
     /// <summary>Returns the rows of as many of the first records or entries as a batch should hold.</summary>
     /// <inheritdoc cref="IndexSchema.LoadMatchingAsync" path="/returns|/exception"/>
-    public async ValueTask<List<Row?>> LoadFirstAsync(List<Pair> pairs, CancellationToken cancellation)
+    public async ValueTask<List<Row?>> LoadFirstAsync(List<MappedPair> found, CancellationToken cancellation)
     {
         if (Index is not { } index)
-            return [.. table.ReadAll(pairs, Serializer)];
+            return found.ConvertAll(record => table.ReadIfRecord(record.Pair, Serializer));
         // A record that the transaction has locked may be newer than the copies in its snapshot.
-        if (index.IsCovering && _transaction is not { Transaction.IsPessimistic: true })
+        if (_transaction is not { Transaction.IsPessimistic: true })
         {
-            var copies = pairs.ConvertAll(entry => index.ReadCopy(entry, Serializer));
-            if (!copies.Contains(null))
-                return copies;
+            var attached = found
+                .Select(entry => index.ReadAttached(entry, Serializer))
+                .TakeWhile(row => row is not null)
+                .ToList();
+            if (attached.Count > 0)
+                return attached;
         }
 
         return await index
-            .LoadMatchingAsync(this, pairs, () => FixSnapshotAsync(cancellation), cancellation)
+            .LoadMatchingAsync(
+                this,
+                found.ConvertAll(entry => entry.Pair),
+                () => FixSnapshotAsync(cancellation),
+                cancellation
+            )
             .ConfigureAwait(false);
     }
 

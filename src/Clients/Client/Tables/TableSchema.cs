@@ -218,14 +218,11 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
         Keys.Records.Parse(pair.Key) is { } key ? Read(key, pair.Value, serializer) : null;
 
     /// <returns>The row of each key; null if it is absent.</returns>
-    public async Task<List<Row?>> LoadAsync(IKeyReader reader, List<TupleKey> keys, CancellationToken cancellation)
-    {
-        var values = await reader.BatchGetAsync(keys.ConvertAll(StoredKeyOf), cancellation).ConfigureAwait(false);
-        return ReadAll(keys, values, reader.Serializer);
-    }
+    public List<Row?> ReadAll(List<TupleKey> keys, IReadOnlyList<byte[]?> values, ITikvSerializer serializer) =>
+        [.. keys.Zip(values, (key, value) => value is null ? null : Read(key, value, serializer))];
 
     /// <summary>Loads as many of the first records as a batch should hold, and at least one.</summary>
-    /// <inheritdoc cref="LoadAsync" path="/returns"/>
+    /// <returns>The row of each of these; null if it is absent.</returns>
     public async Task<List<Row?>> LoadFirstAsync(
         IBoundedReader reader,
         List<TupleKey> keys,
@@ -253,9 +250,6 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
             throw new ArgumentException($"{twice} is declared twice: give the newer one a higher Version");
         _isInUse = true;
     }
-
-    private List<Row?> ReadAll(List<TupleKey> keys, IReadOnlyList<byte[]?> values, ITikvSerializer serializer) =>
-        [.. keys.Zip(values, (key, value) => value is null ? null : Read(key, value, serializer))];
 }
 
 /// <inheritdoc/>

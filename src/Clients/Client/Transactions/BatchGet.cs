@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Routing;
 
@@ -54,12 +55,9 @@ internal sealed class BatchGet(Snapshot snapshot, IReadOnlyList<TikvBytes> keys,
         for (var i = 0; i < keys.Count && _bytes < (maxBytes ?? long.MaxValue); i++)
         {
             var requestKey = _context.RequestKey(keys[i]);
-            _values[i] = snapshot.Mapped?.Take(requestKey);
-            if (_values[i] is not null)
-                _cache?.Add(requestKey, _values[i]);
-            _isRead[i] = _values[i] is not null || (_cache is not null && _cache.TryGet(requestKey, out _values[i]));
-            _bytes += _values[i]?.Length ?? 0;
-            if (!_isRead[i])
+            if (_cache is not null && _cache.TryGet(requestKey, out var kept))
+                Take(i, kept);
+            else
                 unread.Add(new BatchKey(i, requestKey, keys[i].Length + KeyOverheadBytes));
         }
 
@@ -121,12 +119,19 @@ internal sealed class BatchGet(Snapshot snapshot, IReadOnlyList<TikvBytes> keys,
 
     private void Take(IReadOnlyList<BatchKey> batch, BatchGetResponse response)
     {
-        BatchKey.TakeValues(batch, response.Pairs, _values);
+        var found = BatchKey.ByKey(response.Pairs);
         foreach (var item in batch)
         {
-            _isRead[item.Index] = true;
-            Interlocked.Add(ref _bytes, _values[item.Index]?.Length ?? 0);
-            _cache?.Add(item.RequestKey, _values[item.Index]);
+            var value = found.GetValueOrDefault(item.RequestKey);
+            _cache?.Add(item.RequestKey, value);
+            Take(item.Index, value);
         }
+    }
+
+    private void Take(int index, ByteString? value)
+    {
+        _values[index] = value?.ToByteArray();
+        _isRead[index] = true;
+        Interlocked.Add(ref _bytes, value?.Length ?? 0);
     }
 }

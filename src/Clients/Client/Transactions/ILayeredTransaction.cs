@@ -7,6 +7,8 @@ internal interface IClientReader : ITransactionalReader, IBoundedReader
 {
     ReaderHandle ITransactionalReader.Handle => new(this);
 
+    new ITikvSerializer Serializer { get; }
+
     TxnContext Context { get; }
 
     /// <summary>The transaction to which the reads belong; null if none.</summary>
@@ -16,19 +18,18 @@ internal interface IClientReader : ITransactionalReader, IBoundedReader
     ISnapshot? AsSnapshot => null;
 
     /// <summary>
-    /// Reads a key. A snapshot also asks the store for the key that the row names, so that a batch get of that needs no
-    /// request.
+    /// Reads a key, and asks the store for the key that its row names. A transaction may have written that one, so it
+    /// doesn't return the value, but keeps it for its next read of the key.
     /// </summary>
-    Task<byte[]?> GetMappedAsync(TikvBytes key, KeyMapping? mapping, CancellationToken cancellation) =>
-        GetAsync(key, cancellation);
+    Task<MappedValue> GetMappedAsync(TikvBytes key, KeyMapping? mapping, CancellationToken cancellation);
 
     /// <summary>Like <see cref="GetMappedAsync"/>, for a scan.</summary>
-    IAsyncEnumerable<Pair> ScanMappedAsync(
+    IAsyncEnumerable<MappedPair> ScanMappedAsync(
         KeyRange range,
         ScanOptions? options,
         KeyMapping? mapping,
         CancellationToken cancellation
-    ) => ScanAsync(range.Start, range.End, options, cancellation);
+    ) => ScanAsync(range.Start, range.End, options, cancellation).Select(pair => new MappedPair(pair));
 }
 
 /// <summary>What a layer above transactions needs of one, beyond its public calls.</summary>

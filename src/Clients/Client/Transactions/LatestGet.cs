@@ -8,8 +8,7 @@ namespace TiKvActors.Client.Transactions;
 /// </summary>
 internal static class LatestGet
 {
-    /// <returns>The value, and that of the key that it names if the store has sent it.</returns>
-    public static Task<(byte[]? Value, byte[]? Mapped)> RunAsync(
+    public static Task<MappedValue> RunAsync(
         TxnContext context,
         TikvBytes key,
         KeyMapping? mapping,
@@ -19,7 +18,7 @@ internal static class LatestGet
             ReadAsync(get.context, get.key, get.mapping, get.cancellationToken)
         );
 
-    private static async Task<(byte[]? Value, byte[]? Mapped)> ReadAsync(
+    private static async Task<MappedValue> ReadAsync(
         TxnContext context,
         TikvBytes key,
         KeyMapping? mapping,
@@ -37,17 +36,14 @@ internal static class LatestGet
                 .Router.SendAsync<GetResponse>(call, requestKey, NewRequest)
                 .ConfigureAwait(false);
             if (response.Error is null)
-                return (
-                    response.NotFound ? null : response.Value.ToByteArray(),
-                    response.HasMappedValue ? response.MappedValue.ToByteArray() : null
-                );
+                return MappedValue.Of(response);
             if (response.Error is { Conflict: null, Locked: null })
                 throw KeyErrorConverter.ToException(response.Error, call, context.Keys);
         }
 
         // A snapshot ignores the locks of later transactions, so the writers of a hot key can't starve it.
         using var now = new Snapshot(context, await context.TimestampAsync(call).ConfigureAwait(false));
-        return (await now.GetAsync(call, requestKey, mapping: null).ConfigureAwait(false), null);
+        return await now.GetAsync(call, requestKey, mapping: null).ConfigureAwait(false);
 
         GetRequest NewRequest() =>
             new()

@@ -1,4 +1,3 @@
-using Google.Protobuf.Collections;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Routing;
@@ -24,7 +23,7 @@ internal sealed class LatestScan(TxnContext context)
     /// <param name="mapping">Null if the rows name no keys.</param>
     /// <param name="mappedKeys">A range with all keys that the rows may name.</param>
     /// <returns>The pairs, each with its mapped value; null if the caller has to use a snapshot.</returns>
-    public async Task<RepeatedField<KvPair>?> TryAsync(
+    public async Task<List<MappedPair>?> TryAsync(
         KeyRange range,
         ScanOptions options,
         KeyMapping? mapping,
@@ -68,7 +67,9 @@ internal sealed class LatestScan(TxnContext context)
         if (response is { HasIsLatest: false, Error: null })
             _lastPause = new Pause(context.Time.GetTimestamp());
         var isComplete = response?.Pairs.Count == limit || cursor.PositionAfter(region) is null;
-        return response is { IsLatest: true } && isComplete ? response.Pairs : null;
+        return response is { IsLatest: true } && isComplete
+            ? [.. response.Pairs.Select(pair => MappedPair.Of(context.Keys, pair))]
+            : null;
     }
 
     private bool Contains(CachedRegion region, KeyRange range) =>

@@ -10,18 +10,13 @@ internal sealed class ReadCache
     private const int MaxBytes = 16 << 20;
     private const int EntryOverheadBytes = 150;
 
-    private readonly ConcurrentDictionary<ByteString, byte[]?> _values = new(1, 7, SeededHashComparer.Instance);
+    private readonly ConcurrentDictionary<ByteString, ByteString?> _values = new(1, 7, SeededHashComparer.Instance);
     private long _bytes;
 
-    /// <param name="value">A copy; null if the key is absent.</param>
-    public bool TryGet(ByteString requestKey, out byte[]? value)
-    {
-        var isKnown = _values.TryGetValue(requestKey, out var kept);
-        value = kept?.ToArray();
-        return isKnown;
-    }
+    /// <param name="value">Null if the key is absent.</param>
+    public bool TryGet(ByteString requestKey, out ByteString? value) => _values.TryGetValue(requestKey, out value);
 
-    public void Add(ByteString requestKey, byte[]? value)
+    public void Add(ByteString requestKey, ByteString? value)
     {
         if (Interlocked.Add(ref _bytes, requestKey.Length + (value?.Length ?? 0) + EntryOverheadBytes) > MaxBytes)
         {
@@ -29,6 +24,6 @@ internal sealed class ReadCache
             Volatile.Write(ref _bytes, 0);
         }
 
-        _values[requestKey] = value?.ToArray();
+        _values[requestKey] = value;
     }
 }

@@ -33,9 +33,6 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
     /// <summary>Answers repeated gets; null if each of them goes to a store.</summary>
     internal ReadCache? Cache { get; set; }
 
-    /// <summary>The values that stores have sent with the rows that name them; null if none.</summary>
-    internal MappedValues? Mapped { get; private set; }
-
     public TxnContext Context => context;
 
     public ISnapshot AsSnapshot => this;
@@ -46,10 +43,10 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
 
     public void Dispose() => context.SafePoints.End(Timestamp);
 
-    public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
-        GetMappedAsync(key, mapping: null, cancellationToken);
+    public async Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
+        (await GetMappedAsync(key, mapping: null, cancellationToken).ConfigureAwait(false)).Value?.ToByteArray();
 
-    public Task<byte[]?> GetMappedAsync(TikvBytes key, KeyMapping? mapping, CancellationToken cancellation) =>
+    public Task<MappedValue> GetMappedAsync(TikvBytes key, KeyMapping? mapping, CancellationToken cancellation) =>
         context.Telemetry.ObserveAsync("txn.get", async () =>
         {
             var call = await context
@@ -57,15 +54,13 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
                 .ConfigureAwait(false);
             var requestKey = context.RequestKey(key);
             if (Cache is { } cache && cache.TryGet(requestKey, out var kept))
-                return kept;
+                return new MappedValue(kept);
             await EnsureTimestampAsync(call).ConfigureAwait(false);
-            var value = await GetAsync(call, requestKey, mapping).ConfigureAwait(false);
-            Cache?.Add(requestKey, value);
-            return value;
+            return await GetAsync(call, requestKey, mapping).ConfigureAwait(false);
         });
 
     /// <summary>Reads a key as a part of a call. The snapshot must have its timestamp.</summary>
-    internal async Task<byte[]?> GetAsync(Call call, ByteString requestKey, KeyMapping? mapping)
+    internal async Task<MappedValue> GetAsync(Call call, ByteString requestKey, KeyMapping? mapping)
     {
         var replicas = ChooseReplicas();
         while (true)
@@ -85,11 +80,11 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
                     replicas
                 )
                 .ConfigureAwait(false);
-            if (await TryResolveLocksAsync(call, [response.Error]).ConfigureAwait(false))
+            if (response.Error is { } error && await TryResolveLocksAsync(call, [error]).ConfigureAwait(false))
                 continue;
-            if (response.HasMappedValue)
-                KeepMapped(mapping, requestKey, response.Value, response.MappedValue);
-            return response.NotFound ? null : response.Value.ToByteArray();
+            var found = MappedValue.Of(response);
+            Keep(requestKey, found, mapping);
+            return found;
         }
     }
 
@@ -126,19 +121,17 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
         TikvBytes end,
         ScanOptions? options = null,
         CancellationToken cancellationToken = default
-    ) => ScanMappedAsync(new KeyRange(start, end), options, mapping: null, cancellationToken);
+    ) => ScanAsync(new KeyRange(start, end), options, mapping: null, CopyPair, cancellationToken);
 
-    public IAsyncEnumerable<Pair> ScanMappedAsync(
+    public IAsyncEnumerable<MappedPair> ScanMappedAsync(
         KeyRange range,
         ScanOptions? options,
         KeyMapping? mapping,
         CancellationToken cancellation
-    )
-    {
-        options ??= new ScanOptions();
-        options.Check(range.Start.Span, range.End.Span);
-        return PagesAsync(range.Start, range.End, options, mapping, options.Limit ?? int.MaxValue, cancellation);
-    }
+    ) => ScanAsync(range, options, mapping, MappedPair.Of, cancellation);
+
+    internal static Pair CopyPair(KeySpace keys, KvPair stored) =>
+        new(keys.ToUserKey(stored.Key).ToArray(), stored.Value.ToByteArray());
 
     public async Task<long> CountAsync(KeyRange range, int? limit = null, CancellationToken cancellationToken = default)
     {
@@ -165,15 +158,16 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
     /// <param name="expected">
     /// The number of pairs that the caller will probably read; it determines the page size.
     /// </param>
-    internal async IAsyncEnumerable<Pair> PagesAsync(
-        TikvBytes start,
-        TikvBytes end,
+    internal async IAsyncEnumerable<T> PagesAsync<T>(
+        KeyRange range,
         ScanOptions options,
         KeyMapping? mapping,
         int expected,
+        Func<KeySpace, KvPair, T> convert,
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
+        var (start, end) = range;
         var first = await context.StartReadAsync("starting a scan", cancellationToken).ConfigureAwait(false);
         await EnsureTimestampAsync(first).ConfigureAwait(false);
         // Keep the versions until the enumeration ends, however long the caller takes.
@@ -201,12 +195,9 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
                 var pairs = await page.ConfigureAwait(false);
                 foreach (var pair in pairs)
                 {
-                    var value = pair.Value.ToByteArray();
                     if (!options.KeysOnly)
-                        Cache?.Add(pair.Key, value);
-                    if (pair.HasMappedValue)
-                        KeepMapped(mapping, pair.Key, pair.Value, pair.MappedValue);
-                    yield return new Pair(context.Keys.ToUserKey(pair.Key).ToArray(), value);
+                        Keep(pair.Key, new(pair.Value, pair.HasMappedValue ? pair.MappedValue : null), mapping);
+                    yield return convert(context.Keys, pair);
                     left--;
                 }
 
@@ -220,6 +211,19 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
         {
             context.SafePoints.Release(Timestamp);
         }
+    }
+
+    private IAsyncEnumerable<T> ScanAsync<T>(
+        KeyRange range,
+        ScanOptions? options,
+        KeyMapping? mapping,
+        Func<KeySpace, KvPair, T> convert,
+        CancellationToken cancellation
+    )
+    {
+        options ??= new ScanOptions();
+        options.Check(range.Start.Span, range.End.Span);
+        return PagesAsync(range, options, mapping, options.Limit ?? int.MaxValue, convert, cancellation);
     }
 
     private async Task<RepeatedField<KvPair>> NextPageAsync(
@@ -272,12 +276,13 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
         }
     }
 
-    private void KeepMapped(KeyMapping? mapping, ByteString requestKey, ByteString value, ByteString mappedValue)
+    private void Keep(ByteString requestKey, MappedValue found, KeyMapping? mapping)
     {
-        if (mapping is null || MappedKeys.Of(mapping, requestKey.Span, value.Span) is not { } named)
+        if (Cache is not { } cache)
             return;
-        Mapped ??= new MappedValues();
-        Mapped.Add(UnsafeByteOperations.UnsafeWrap(named), mappedValue);
+        cache.Add(requestKey, found.Value);
+        if (found.Mapped is not null && MappedKeys.Of(mapping!, requestKey.Span, found.Value!.Span) is { } named)
+            cache.Add(UnsafeByteOperations.UnsafeWrap(named), found.Mapped);
     }
 
     /// <returns>True if there were locks: the request must be sent again, with a new context.</returns>

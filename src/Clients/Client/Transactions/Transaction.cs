@@ -87,10 +87,10 @@ internal sealed class Transaction : ILayeredTransaction
 
     public ITransactionalReader WithoutValidation() => new UnvalidatedReader(this, _context);
 
-    public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
-        GetMappedAsync(key, mapping: null, cancellationToken);
+    public async Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
+        (await GetMappedAsync(key, mapping: null, cancellationToken).ConfigureAwait(false)).Value?.ToByteArray();
 
-    public Task<byte[]?> GetMappedAsync(TikvBytes key, KeyMapping? mapping, CancellationToken cancellation) =>
+    public Task<MappedValue> GetMappedAsync(TikvBytes key, KeyMapping? mapping, CancellationToken cancellation) =>
         GetAsync(key, mapping, isValidated: true, cancellation);
 
     public Task<IReadOnlyList<byte[]?>> BatchGetAsync(
@@ -108,19 +108,19 @@ internal sealed class Transaction : ILayeredTransaction
         TikvBytes end,
         ScanOptions? options = null,
         CancellationToken cancellationToken = default
-    ) => ScanMappedAsync(new KeyRange(start, end), options, mapping: null, cancellationToken);
+    ) => ScanAsync(new KeyRange(start, end), options, mapping: null, isValidated: true, cancellationToken);
 
-    public IAsyncEnumerable<Pair> ScanMappedAsync(
+    public IAsyncEnumerable<MappedPair> ScanMappedAsync(
         KeyRange range,
         ScanOptions? options,
         KeyMapping? mapping,
         CancellationToken cancellation
-    ) => ScanAsync(range, options, mapping, isValidated: true, cancellation);
+    ) => ScanAsync(range, options, mapping, isValidated: true, cancellation).Select(pair => new MappedPair(pair));
 
     public Task<long> CountAsync(KeyRange range, int? limit = null, CancellationToken cancellationToken = default) =>
         CountAsync(range, limit, isValidated: true, cancellationToken);
 
-    internal async Task<byte[]?> GetAsync(
+    internal async Task<MappedValue> GetAsync(
         TikvBytes key,
         KeyMapping? mapping,
         bool isValidated,
@@ -132,13 +132,13 @@ internal sealed class Transaction : ILayeredTransaction
         using (await _calls.EnterAsync(cancellationToken).ConfigureAwait(false))
         {
             if (TryReadOwn(requestKey, isValidated, out var own))
-                return own;
+                return new MappedValue(own);
             await BeginReadAsync(scanned: null, cancellationToken).ConfigureAwait(false);
         }
 
-        var value = await _snapshot.Current.GetMappedAsync(key, mapping, cancellationToken).ConfigureAwait(false);
+        var found = await _snapshot.Current.GetMappedAsync(key, mapping, cancellationToken).ConfigureAwait(false);
         _lifetime.ThrowIfEnded();
-        return value;
+        return new MappedValue(found.Value);
     }
 
     /// <inheritdoc cref="BatchGet" path="/param"/>
@@ -158,9 +158,10 @@ internal sealed class Transaction : ILayeredTransaction
         {
             for (var ownBytes = 0L; count < keys.Count && ownBytes < (maxBytes ?? long.MaxValue); count++)
             {
-                if (!TryReadOwn(_context.RequestKey(keys[count]), isValidated, out values[count]))
+                if (!TryReadOwn(_context.RequestKey(keys[count]), isValidated, out var own))
                     others.Add(count);
-                ownBytes += values[count]?.Length ?? 0;
+                values[count] = own?.ToByteArray();
+                ownBytes += own?.Length ?? 0;
             }
 
             if (others.Count > 0)
@@ -626,12 +627,12 @@ internal sealed class Transaction : ILayeredTransaction
     }
 
     /// <returns>False if the caller must read the key from the snapshot.</returns>
-    private bool TryReadOwn(ByteString requestKey, bool isValidated, out byte[]? value)
+    private bool TryReadOwn(ByteString requestKey, bool isValidated, out ByteString? value)
     {
         using (_lifetime.EnterIfOpen())
         {
             var own = _writes.Find(requestKey);
-            value = own?.KnownValue?.ToByteArray();
+            value = own?.KnownValue;
             if (own is { IsKnown: true })
                 return true;
             _snapshot.ReadsOf(isValidated).Add(requestKey);
@@ -699,11 +700,11 @@ internal sealed class Transaction : ILayeredTransaction
         var expected = (int)Math.Min((options.Limit ?? int.MaxValue) + (long)own.Count, int.MaxValue);
         var unlimited = options with { Limit = null };
         var snapshot = _snapshot.Current.PagesAsync(
-            range.Start,
-            range.End,
+            range,
             unlimited,
             mapping,
             expected,
+            Snapshot.CopyPair,
             cancellationToken
         );
         try

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Transactions;
@@ -10,7 +11,10 @@ internal sealed class TransactionClient(TxnContext context) : ITransactionClient
     public ITikvSerializer Serializer => context.Options.Serializer;
 
     public async Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
-        (await LatestGet.RunAsync(context, key, mapping: null, cancellationToken).ConfigureAwait(false)).Value;
+        (await GetMappedAsync(key, mapping: null, cancellationToken).ConfigureAwait(false)).Value?.ToByteArray();
+
+    public Task<MappedValue> GetMappedAsync(TikvBytes key, KeyMapping? mapping, CancellationToken cancellation) =>
+        LatestGet.RunAsync(context, key, mapping, cancellation);
 
     public async Task<IReadOnlyList<byte[]?>> BatchGetAsync(
         IReadOnlyList<TikvBytes> keys,

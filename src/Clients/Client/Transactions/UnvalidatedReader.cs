@@ -13,10 +13,10 @@ internal sealed class UnvalidatedReader(Transaction transaction, TxnContext cont
 
     public ITikvSerializer Serializer => transaction.Serializer;
 
-    public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken) =>
-        GetMappedAsync(key, mapping: null, cancellationToken);
+    public async Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken) =>
+        (await GetMappedAsync(key, mapping: null, cancellationToken).ConfigureAwait(false)).Value?.ToByteArray();
 
-    public Task<byte[]?> GetMappedAsync(TikvBytes key, KeyMapping? mapping, CancellationToken cancellation) =>
+    public Task<MappedValue> GetMappedAsync(TikvBytes key, KeyMapping? mapping, CancellationToken cancellation) =>
         transaction.GetAsync(key, mapping, isValidated: false, cancellation);
 
     public Task<IReadOnlyList<byte[]?>> BatchGetAsync(
@@ -34,14 +34,17 @@ internal sealed class UnvalidatedReader(Transaction transaction, TxnContext cont
         TikvBytes end,
         ScanOptions? options,
         CancellationToken cancellationToken
-    ) => ScanMappedAsync(new KeyRange(start, end), options, mapping: null, cancellationToken);
+    ) => transaction.ScanAsync(new KeyRange(start, end), options, mapping: null, isValidated: false, cancellationToken);
 
-    public IAsyncEnumerable<Pair> ScanMappedAsync(
+    public IAsyncEnumerable<MappedPair> ScanMappedAsync(
         KeyRange range,
         ScanOptions? options,
         KeyMapping? mapping,
         CancellationToken cancellation
-    ) => transaction.ScanAsync(range, options, mapping, isValidated: false, cancellation);
+    ) =>
+        transaction
+            .ScanAsync(range, options, mapping, isValidated: false, cancellation)
+            .Select(pair => new MappedPair(pair));
 
     public Task<long> CountAsync(KeyRange range, int? limit, CancellationToken cancellationToken) =>
         transaction.CountAsync(range, limit, isValidated: false, cancellationToken);
