@@ -475,6 +475,7 @@ internal sealed class PdState
         {
             Header = _cluster.OkHeader(),
             Count = count,
+            ClusterVersion = ClusterVersion,
             Timestamp = new Timestamp
             {
                 Physical = TimestampLayout.Physical(highest),

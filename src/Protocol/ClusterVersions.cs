@@ -20,7 +20,10 @@ internal static class ClusterVersions
     /// </summary>
     public const uint Third = 3;
 
-    /// <summary>The features of 1.0.0-rc.4: transaction sessions that run on the node that they began on.</summary>
+    /// <summary>
+    /// The features of 1.0.0-rc.4: conditions of commits, and transaction sessions that run on the node that they began
+    /// on.
+    /// </summary>
     public const uint Fourth = 4;
 
     public const uint Oldest = First;

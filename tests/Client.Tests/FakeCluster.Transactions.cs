@@ -27,6 +27,9 @@ internal sealed partial class FakeCluster
     /// <summary>False if stores ignore mappings and the fences of scans, as those of cluster version 2 do.</summary>
     public bool MapsKeys { get; set; } = true;
 
+    /// <summary>False if stores ignore the conditions of prewrites, as those of cluster version 3 do.</summary>
+    public bool ChecksConditions { get; set; } = true;
+
     /// <summary>The size of the responses to batch gets and scans so far.</summary>
     public long SentBytes { get; set; }
 
@@ -259,6 +262,8 @@ internal sealed partial class FakeCluster
     {
         _rows.SetRange(region);
         _rows.HighestReadTs = TwoPhasesOnly && request is PrewriteRequest ? null : _maxTs;
+        if (!ChecksConditions && request is PrewriteRequest prewrite)
+            Assert.All(prewrite.Mutations, mutation => Assert.Null(mutation.Condition));
         var (decision, _, refusal) = _rows.Execute(request);
         Assert.Null(refusal);
         _maxTs = _rows.HighestReadTs ?? _maxTs;

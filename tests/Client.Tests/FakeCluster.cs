@@ -335,6 +335,7 @@ internal sealed partial class FakeCluster : ITransport
                     Header = header,
                     Count = r.Count,
                     Timestamp = highest,
+                    ClusterVersion = ChecksConditions ? ClusterVersions.Newest : 0,
                 };
             case GetGCStateRequest:
                 return new GetGCStateResponse

@@ -41,10 +41,13 @@ public sealed class IndexChangeTests : TableTestBase
             Assert.Contains("of record (1)", await RefusalOfAsync(() => special.ByEmail.GetAsync(client, "admin")));
         });
 
-    [Fact]
-    public void Write_that_meets_a_difference_is_refused() =>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Write_that_meets_a_difference_is_refused(bool storesCheck) =>
         Time.Run(async () =>
         {
+            Cluster.ChecksConditions = storesCheck;
             await PutAsync(
                 _exact.Users,
                 [new(0, "root"), new(1, "admin"), .. Enumerable.Range(2, 50).Select(id => new User(id, $"u{id}"))]
@@ -55,6 +58,32 @@ public sealed class IndexChangeTests : TableTestBase
             Assert.Contains("of record (0)", await RefusalOfAsync(() => PutAsync(special.Users, new User(0, "zero"))));
             await RefusalOfAsync(() => special.ByEmail.GetAsync(Client, "admin"));
             Assert.Equal(1, (await _exact.ByEmail.GetAsync(Client, "admin"))!.Id);
+        });
+
+    [Theory]
+    [InlineData(0, 1)]
+    [InlineData(1, 0)]
+    public void Deletion_of_two_records_that_claim_one_entry_is_refused(int first, int second) =>
+        Time.Run(async () =>
+        {
+            await PutAsync(
+                _exact.Users,
+                [new(0, "root"), new(1, "admin"), .. Enumerable.Range(2, 50).Select(id => new User(id, $"u{id}"))]
+            );
+            var special = new Release(Special);
+            var deletion = () => Client.RunAsync(t => special.Users.BatchDeleteAsync(t, [first, second]));
+            Assert.Contains("of record (0)", await RefusalOfAsync(deletion));
+        });
+
+    [Fact]
+    public void Missing_entry_is_named_among_many_of_its_record() =>
+        Time.Run(async () =>
+        {
+            var users = new TikvTable<User, int>("visitor", user => user.Id);
+            users.MultiIndex("visit", user => Enumerable.Range(0, Math.Min(user.Visits, 300)));
+            await PutAsync(users, new User(1, "ada", Visits: 300));
+            await Client.RunAsync(t => t.DeleteAsync(new TupleKey("table:visitor", "by:visit", 299, new TupleKey(1))));
+            Assert.Contains("the value (299)", await RefusalOfAsync(() => PutAsync(users, new User(1, "ada"))));
         });
 
     [Fact]

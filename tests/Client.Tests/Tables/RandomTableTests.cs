@@ -80,6 +80,7 @@ public sealed class RandomTableTests
                 Time = _time,
                 TwoPhasesOnly = OneIn(4),
                 MapsKeys = seed % 5 != 0,
+                ChecksConditions = seed % 5 != 0 && seed % 7 != 4,
             };
             _network = new RandomNetwork(_cluster, _random);
             _isPartitioned = OneIn(2);

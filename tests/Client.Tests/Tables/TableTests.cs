@@ -158,7 +158,7 @@ public sealed class TableTests : TableTestBase
             Assert.Equal("Prewrite", await RequestsOfAsync(t => _blog.Authors.PutAsync(t, new(1))));
             Assert.Equal("Scan", await RequestsOfAsync(t => _blog.ByTag.PageAsync(t, new("a"))));
             Assert.Equal(
-                "Get BatchGet Prewrite",
+                "Get Prewrite",
                 await RequestsOfAsync(async t =>
                     await _blog.Posts.PutAsync(t, (await _blog.BySlug.GetAsync(t, "fig"))! with { Tags = "b" })
                 )

@@ -35,6 +35,24 @@ public sealed class TableWriteTests : TableTestBase
             Assert.Equal("BatchGet Prewrite", await RequestsOfAsync(t => _blog.Posts.BatchPutAsync(t, posts)));
         });
 
+    [Theory]
+    [InlineData(true, "BatchGet BatchGet Prewrite")]
+    [InlineData(false, "BatchGet BatchGet BatchGet Prewrite")]
+    public void Commit_checks_the_old_entries_of_all_puts(bool storesCheck, string requests) =>
+        Time.Run(async () =>
+        {
+            Cluster.ChecksConditions = storesCheck;
+            await PutAsync(_blog.Posts, new Post(1, "one", "a"), new Post(2, "two", "b"));
+            Assert.Equal(
+                requests,
+                await RequestsOfAsync(async transaction =>
+                {
+                    await _blog.Posts.PutAsync(transaction, new Post(1, "uno", "b"));
+                    await _blog.Posts.PutAsync(transaction, new Post(2, "due", "c"));
+                })
+            );
+        });
+
     [Fact]
     public void Batch_can_swap_unique_values_but_not_duplicate_them() =>
         Time.Run(async () =>

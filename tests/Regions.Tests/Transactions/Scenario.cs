@@ -14,7 +14,8 @@ namespace TiKvActors.Regions.Tests.Transactions;
 /// <code>
 /// prewrite START MUTATION... [primary=KEY] [ttl=MS] [size=N] [min-commit=TS] [for-update=TS] [actions=(1,0,2)] [expected=(INDEX:TS)]
 ///          [assertions=Fast|Strict] [async] [secondaries=(b,c)] [1pc] [max-commit=TS] [retry]
-///     MUTATION: put KEY VALUE | insert KEY VALUE | delete KEY | lock KEY | absent KEY | many N; [exist|not-exist] may follow each
+///     MUTATION: put KEY VALUE | insert KEY VALUE | delete KEY | lock KEY | absent KEY | many N
+///     Each may be followed by exist, not-exist, if-absent, if VALUE or if-prefix VALUE.
 /// commit START COMMIT KEY...              rollback START KEY...               cleanup START KEY [now=TS]
 /// lock START FOR_UPDATE KEY... [primary=KEY] [ttl=MS] [min-commit=TS] [wait=MS] [values] [existence] [only-if-exists] [not-exist] [force]
 /// unlock START FOR_UPDATE [KEY...]        heartbeat START KEY TTL             check-secondaries START KEY...
@@ -168,6 +169,17 @@ internal sealed class Scenario
                 break;
             case "not-exist":
                 request.Mutations[^1].Assertion = Assertion.NotExist;
+                break;
+            case "if-absent":
+                request.Mutations[^1].Condition = new();
+                break;
+            case "if" or "if-prefix":
+                request.Mutations[^1].Condition = new()
+                {
+                    Value = Bytes(_arguments[i]),
+                    IsPrefix = _arguments[i - 1] != "if",
+                };
+                i++;
                 break;
             case "put":
                 AddMutation(request, Op.Put, ref i, hasValue: true);

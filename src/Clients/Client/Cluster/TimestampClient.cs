@@ -40,6 +40,9 @@ internal sealed class TimestampClient(PdClient pd, IContinuationQueue callers, C
     /// <summary>The highest timestamp that PD has given this client; 0 before the first response.</summary>
     public ulong Highest => _latest is { } latest ? (ulong)TimestampLayout.Compose(latest.Physical, latest.Logical) : 0;
 
+    /// <summary>The cluster version of PD's last response; 0 if it has named none.</summary>
+    public uint ClusterVersion => _latest?.ClusterVersion ?? 0;
+
     /// <param name="count">1 to <see cref="TimestampLayout.LogicalCount"/>.</param>
     /// <returns>The first of <paramref name="count"/> consecutive timestamps.</returns>
     public Task<ulong> GetAsync(int count, Call call)
@@ -142,7 +145,8 @@ internal sealed class TimestampClient(PdClient pd, IContinuationQueue callers, C
             throw call.Refused(
                 $"PD returned {response.Count} timestamps instead of {count}: does it run another version?"
             );
-        _latest = new ClockReading(highest.Physical, highest.Logical, LeaseClockReading.Read(environment.Time));
+        var now = LeaseClockReading.Read(environment.Time);
+        _latest = new ClockReading(highest.Physical, highest.Logical, now, response.ClusterVersion);
         var next = TimestampLayout.Compose(highest.Physical, highest.Logical) - count + 1;
         foreach (var waiter in batch)
         {
@@ -167,7 +171,7 @@ internal sealed class TimestampClient(PdClient pd, IContinuationQueue callers, C
     private TimeSpan Remaining(Waiter waiter) =>
         environment.Options.CallTimeout - environment.Time.GetElapsedTime(waiter.WaitingSince);
 
-    private sealed record ClockReading(long Physical, long Logical, LeaseClockReading At);
+    private sealed record ClockReading(long Physical, long Logical, LeaseClockReading At, uint ClusterVersion);
 
     private sealed class Waiter : QueuedCompletionSource<ulong>
     {

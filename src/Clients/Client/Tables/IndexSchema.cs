@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Google.Protobuf;
 using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
@@ -34,6 +35,14 @@ internal readonly record struct IndexEntry(
     /// <summary>Returns the record to which a value under this entry's key points; null if there is none.</summary>
     public TupleKey? OwnerIn(byte[]? stored) =>
         stored is null ? null : Index.Section.OwnerOf(new Pair(Key.ToArray(), stored));
+
+    /// <summary>Says the same as <see cref="Is"/>, to a store. The value of a unique entry begins with its owner.</summary>
+    public Condition ToCondition() =>
+        new()
+        {
+            Value = IsUnique ? ByteString.CopyFrom(default(TupleKey).AppendNested(Owner).Span) : ByteString.Empty,
+            IsPrefix = true,
+        };
 
     /// <summary>Returns whether a value under this entry's key belongs to its record.</summary>
     public bool Is(byte[]? stored) => IsUnique ? OwnerIn(stored) == Owner : stored is not null;

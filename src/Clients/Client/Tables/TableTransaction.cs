@@ -144,18 +144,22 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
         );
     }
 
-    /// <summary>
-    /// Refuses a write that has not found an entry of its record, if the latest state lacks it too. The transaction's
-    /// snapshot may be older than the index.
-    /// </summary>
-    public async Task CheckMissingAsync(IndexEntry entry, CancellationToken cancellation)
+    /// <summary>Returns the condition that an entry is stored. It fails if the program has another function.</summary>
+    public KeyCondition Expect(IndexEntry entry) =>
+        new(entry.ToCondition(), async cancellation =>
+            await FindMismatchAsync(entry, cancellation).ConfigureAwait(false)
+            ?? new TxnRetryableException(
+                $"{entry.Index} lacked the value {entry.Value} of record {entry.Owner}, but one of them has "
+                    + "changed since: run the transaction again"
+            )
+        );
+
+    /// <summary>Returns the error for a missing entry; null unless the latest state lacks it too.</summary>
+    public async Task<Exception?> FindMismatchAsync(IndexEntry entry, CancellationToken cancellation)
     {
-        var map = await Catalog
-            .MatcherOf(entry.Index.Table)
-            .SuspectAsync(entry.Owner, cancellation)
-            .ConfigureAwait(false);
-        if (map?.Stored.Find(stored => stored.Name == entry.Index.StoredName)?.Error is { } error)
-            throw new TableDefinitionException(error);
+        var map = await Catalog.MatcherOf(entry.Index.Table).SuspectAsync(entry, cancellation).ConfigureAwait(false);
+        var error = map?.Stored.Find(stored => stored.Name == entry.Index.StoredName)?.Error;
+        return error is null ? null : new TableDefinitionException(error);
     }
 
     /// <summary>Makes the commit honor a lease, unless it has one for the table.</summary>

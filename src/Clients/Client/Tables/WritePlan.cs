@@ -76,7 +76,7 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
         }
 
         // These come after all deletions, so that one record can take over the unique value of another.
-        await CheckOldEntriesAsync().ConfigureAwait(false);
+        await SpareForeignEntriesAsync().ConfigureAwait(false);
         foreach (var (entry, record) in added)
         {
             if (entry.IsTooLong)
@@ -149,7 +149,16 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
 
     public async Task ApplyAsync()
     {
-        await CheckOldEntriesAsync().ConfigureAwait(false);
+        await SpareForeignEntriesAsync().ConfigureAwait(false);
+        foreach (var entry in _expected)
+        {
+            // If two records claim one entry, at most one of them has it. A key has room for one condition.
+            if (_writes[entry.Key] is { Condition: null } write)
+                _writes[entry.Key] = write with { Condition = tables.Expect(entry) };
+            else if (await tables.FindMismatchAsync(entry, cancellation).ConfigureAwait(false) is { } error)
+                throw error;
+        }
+
         if (_writes.Count > 0)
             await _transaction.WriteAllAsync(_writes.Values, cancellation).ConfigureAwait(false);
         _requiredReads.ForEach(_transaction.RequireUnchanged);
@@ -333,28 +342,6 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
                     key
                 );
         }
-    }
-
-    /// <summary>Reads the entries that the plan deletes. Each must be what the functions say.</summary>
-    private async Task CheckOldEntriesAsync()
-    {
-        if (_expected.Count > 0)
-        {
-            var keys = _expected.ConvertAll(entry => entry.Key);
-            await LockAsync(keys).ConfigureAwait(false);
-            var missing = new List<IndexEntry>();
-            await ReadEachAsync(_transaction.WithoutValidation(), keys, (i, value) =>
-                {
-                    if (!_expected[i].Is(value))
-                        missing.Add(_expected[i]);
-                })
-                .ConfigureAwait(false);
-            foreach (var entry in missing.DistinctBy(entry => (entry.Index.Table, entry.Owner)))
-                await tables.CheckMissingAsync(entry, cancellation).ConfigureAwait(false);
-            _expected.Clear();
-        }
-
-        await SpareForeignEntriesAsync().ConfigureAwait(false);
     }
 
     /// <summary>Rewrites the entries of other records, so that the commit still conflicts with a build.</summary>

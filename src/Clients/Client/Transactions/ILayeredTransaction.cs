@@ -50,7 +50,7 @@ internal interface ILayeredTransaction : ITransaction, IClientReader
     /// <inheritdoc cref="WriteBuffer.CheckLimits"/>
     void CheckLimits(int keys, long bytes);
 
-    /// <summary>Writes distinct keys: all of them, or none.</summary>
+    /// <summary>Writes distinct keys: all of them, or none. This call or the commit checks their conditions.</summary>
     Task WriteAllAsync(IEnumerable<KeyWrite> writes, CancellationToken cancellationToken);
 
     /// <summary>Makes the commit validate a range that the transaction has read, at any isolation level.</summary>

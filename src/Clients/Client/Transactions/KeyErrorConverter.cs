@@ -41,6 +41,7 @@ internal static class KeyErrorConverter
             { AlreadyExist.Key: var key } => Exists(key, keys),
             // The only assertion that this client makes is that a key is absent.
             { AssertionFailed.Key: var key } => Exists(key, keys),
+            { HasFailedCondition: true } => new ConditionFailedException(error.FailedCondition),
             { Deadlock: { } deadlock } => new TxnRetryableException(Describe(deadlock, keys)),
             { TxnLockNotFound: not null } or { TxnNotFound: not null } => new TxnRetryableException(RolledBack),
             _ when IsLostLock(error.Abort) => new TxnRetryableException(

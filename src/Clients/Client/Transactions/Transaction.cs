@@ -392,6 +392,14 @@ internal sealed class Transaction : ILayeredTransaction
                 failure = _layer.Explain(e);
                 throw failure;
             }
+            catch (ConditionFailedException e)
+            {
+                // The transaction has failed, even if no explanation can be found.
+                failure = e;
+                var condition = _writes.Find(e.RequestKey)!.Condition!;
+                failure = await condition.ExplainAsync(cancellationToken).ConfigureAwait(false);
+                throw failure;
+            }
             catch (Exception e)
             {
                 failure = e;
@@ -519,28 +527,30 @@ internal sealed class Transaction : ILayeredTransaction
     {
         using var running = _lifetime.StartCall();
         BeginChange();
-        var mutations = writes.Select(ToMutation).ToList();
+        var requested = writes.Select(ToRequest).ToList();
         using var head = await _calls.EnterAsync(cancellationToken).ConfigureAwait(false);
         if (_isPessimistic)
             await _locks
-                .LockAsync(mutations.ConvertAll(m => m.Key), LockPurpose.Write, wait: null, cancellationToken)
+                .LockAsync(requested.ConvertAll(write => write.Key), LockPurpose.Write, wait: null, cancellationToken)
                 .ConfigureAwait(false);
+        RequestWrite? refused;
         using (_lifetime.EnterIfOpen())
-        {
-            if (_writes.WriteAll(mutations) is { } existing)
-                throw KeyErrorConverter.Exists(existing, _context.Keys);
-        }
-
-        Mutation ToMutation(KeyWrite write) =>
-            RequestLimits.CheckEntry(write.Key.Span, write.Value.Length) is { } error
-                ? throw new InvalidRequestException(error)
-                : new Mutation
-                {
-                    Op = write.Op,
-                    Key = _context.Keys.ToRequestKey(write.Key.Span),
-                    Value = ByteString.CopyFrom(write.Value.Span),
-                };
+            refused = _writes.WriteAll(requested);
+        if (refused is { } write)
+            throw write.Condition is { } condition
+                ? await condition.ExplainAsync(cancellationToken).ConfigureAwait(false)
+                : KeyErrorConverter.Exists(write.Key, _context.Keys);
     }
+
+    private RequestWrite ToRequest(KeyWrite write) =>
+        RequestLimits.CheckEntry(write.Key.Span, write.Value.Length) is { } error
+            ? throw new InvalidRequestException(error)
+            : new(
+                write.Op,
+                _context.Keys.ToRequestKey(write.Key.Span),
+                ByteString.CopyFrom(write.Value.Span),
+                write.Condition
+            );
 
     private ReadRange RequestRangeOf(KeyRange range) =>
         new(_context.Keys.ToRequestStart(range.Start.Span), _context.Keys.ToRequestEnd(range.End.Span));
@@ -580,6 +590,8 @@ internal sealed class Transaction : ILayeredTransaction
             throw new InvalidRequestException(refusal);
         }
 
+        if (!_context.StoresCheckConditions)
+            await CheckConditionsAsync(cancellationToken).ConfigureAwait(false);
         if (!Retry.HasReservedRange)
             await _context.ReservedRanges.WaitAsync(_writes, cancellationToken).ConfigureAwait(false);
         var isNew = StartTimestamp == 0;
@@ -603,6 +615,19 @@ internal sealed class Transaction : ILayeredTransaction
             MayUseDiskReserve = _mayUseDiskReserve,
         };
         return await committer.RunAsync(cancellationToken).ConfigureAwait(false);
+    }
+
+    private async Task CheckConditionsAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            await KeyCondition.CheckByReadingAsync(_writes, _snapshot.Current, cancellationToken).ConfigureAwait(false);
+        }
+        catch
+        {
+            _locks.RollBack();
+            throw;
+        }
     }
 
     /// <returns>Why the transaction's writes and locks must not commit; null if they may.</returns>

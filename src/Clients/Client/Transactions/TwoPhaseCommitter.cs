@@ -106,7 +106,10 @@ internal sealed class TwoPhaseCommitter
             var item = new BatchKey(
                 _items.Count,
                 own.RequestKey,
-                own.RequestKey.Length + own.Value.Length + MutationOverheadBytes
+                own.RequestKey.Length
+                    + own.Value.Length
+                    + (own.Condition?.Expected.Value.Length ?? 0)
+                    + MutationOverheadBytes
             );
             _items.Add(item);
             _bytes += item.Bytes;

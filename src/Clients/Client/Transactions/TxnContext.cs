@@ -68,6 +68,9 @@ internal sealed class TxnContext
     /// <inheritdoc cref="PdClient.IsTikv"/>
     public bool IsTikv => _connection.Pd.IsTikv;
 
+    /// <summary>True once the client knows that no store ignores a <see cref="KeyCondition"/>.</summary>
+    public bool StoresCheckConditions => _connection.Timestamps.ClusterVersion >= ClusterVersions.Fourth;
+
     /// <summary>The highest timestamp that this client has received from PD; 0 if none.</summary>
     public ulong HighestTimestamp => _connection.Timestamps.Highest;
 

@@ -16,6 +16,9 @@ internal sealed class BufferedKey(ByteString requestKey)
 
     public ByteString Value { get; set; } = ByteString.Empty;
 
+    /// <summary>What the key must hold before the transaction; null if anything.</summary>
+    public KeyCondition? Condition { get; set; }
+
     /// <summary>
     /// True if the transaction has locked the key. The key then stays in the buffer even if its writes are undone.
     /// </summary>
@@ -57,12 +60,14 @@ internal sealed class BufferedKey(ByteString requestKey)
                 Op = Op.Lock,
                 Key = RequestKey,
                 Assertion = Assertion.NotExist,
+                Condition = Condition?.Expected,
             }
             : new Mutation
             {
                 Op = Op,
                 Key = RequestKey,
                 Value = Value,
+                Condition = Condition?.Expected,
             };
 }
 
@@ -72,7 +77,16 @@ internal readonly record struct BufferedValue(ByteString RequestKey, ByteString?
 
 /// <summary>A write of one key, as the application names it.</summary>
 /// <param name="Op">Put, Insert or Del.</param>
-internal readonly record struct KeyWrite(Op Op, TikvBytes Key, TikvBytes Value = default);
+/// <param name="Condition">What the transaction would have to read from the key before this write.</param>
+internal readonly record struct KeyWrite(
+    Op Op,
+    TikvBytes Key,
+    TikvBytes Value = default,
+    KeyCondition? Condition = null
+);
+
+/// <summary>A <see cref="KeyWrite"/> in the form of requests.</summary>
+internal readonly record struct RequestWrite(Op Op, ByteString Key, ByteString Value, KeyCondition? Condition);
 
 /// <summary>
 /// The keys that a transaction writes or locks, in key order. A write that exceeds the limits throws a
@@ -98,6 +112,7 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         bool IsNew,
         Op Op,
         ByteString Value,
+        KeyCondition? Condition,
         int PreviousUndoIndex
     );
 
@@ -150,24 +165,43 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     }
 
     /// <summary>Puts, inserts and deletes distinct keys: all of them, or none.</summary>
-    /// <returns>A key to insert that is known to exist; null if everything is written.</returns>
-    public ByteString? WriteAll(List<Mutation> writes)
+    /// <returns>
+    /// A write that is known to fail, by its condition or because it inserts a key that exists; null if everything is
+    /// written.
+    /// </returns>
+    public RequestWrite? WriteAll(List<RequestWrite> writes)
     {
-        if (writes.Find(write => write.Op == Op.Insert && Find(write.Key)?.KnownValue is not null) is { } refused)
-            return refused.Key;
-        var growth = writes.Sum(write => Math.Max(0L, write.Value.Length - (Find(write.Key)?.Value.Length ?? 0)));
-        CheckRoomFor(writes.ConvertAll(write => write.Key), growth);
+        var count = _keys.Count;
+        var bytes = _bytes;
         foreach (var write in writes)
         {
+            var own = Find(write.Key);
+            if (own is { IsKnown: true } && !Permits(own.KnownValue, write))
+                return write;
+            count += own is null ? 1 : 0;
+            bytes += own is null
+                ? write.Key.Length + write.Value.Length
+                : Math.Max(0, write.Value.Length - own.Value.Length);
+        }
+
+        CheckLimits(count, bytes);
+        foreach (var write in writes)
+        {
+            var isChecked = write.Condition is null || Find(write.Key) is { IsKnown: true };
             if (write.Op == Op.Del)
                 Delete(write.Key);
             else if (write.Op == Op.Put)
                 Put(write.Key, write.Value);
             else
                 TryInsert(write.Key, write.Value);
+            if (!isChecked)
+                Find(write.Key)!.Condition = write.Condition;
         }
 
         return null;
+
+        static bool Permits(ByteString? value, RequestWrite write) =>
+            write.Condition?.Expected.HoldsFor(value) != false && (write.Op != Op.Insert || value is null);
     }
 
     /// <summary>
@@ -227,10 +261,11 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         var mark = _savepoints[index].Mark;
         for (var i = _undoLog.Count - 1; i >= mark; i--)
         {
-            var (own, isNew, op, value, previousUndoIndex) = _undoLog[i];
+            var (own, isNew, op, value, condition, previousUndoIndex) = _undoLog[i];
             _bytes += value.Length - own.Value.Length;
             own.Op = op;
             own.Value = value;
+            own.Condition = condition;
             own.UndoIndex = previousUndoIndex;
             if (!isNew || own.IsLocked || own.RequestKey == Primary)
                 continue;
@@ -257,7 +292,7 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         _bytes = bytes;
         if (_savepoints.Count > 0 && changed.UndoIndex < _savepoints[^1].Mark)
         {
-            _undoLog.Add(new UndoRecord(changed, own is null, changed.Op, changed.Value, changed.UndoIndex));
+            _undoLog.Add(new(changed, own is null, changed.Op, changed.Value, changed.Condition, changed.UndoIndex));
             changed.UndoIndex = _undoLog.Count - 1;
         }
 
@@ -277,10 +312,10 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
             );
     }
 
-    private void CheckRoomFor(List<ByteString> requestKeys, long valueBytes = 0)
+    private void CheckRoomFor(List<ByteString> requestKeys)
     {
         var added = requestKeys.FindAll(key => Find(key) is null);
-        CheckLimits(_keys.Count + added.Count, _bytes + valueBytes + added.Sum(key => (long)key.Length));
+        CheckLimits(_keys.Count + added.Count, _bytes + added.Sum(key => (long)key.Length));
     }
 
     private static long Size(BufferedKey own, int valueBytes) => own.RequestKey.Length + valueBytes;

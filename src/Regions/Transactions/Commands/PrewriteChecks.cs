@@ -27,8 +27,8 @@ internal enum PrewriteOutcome
     Locked,
 
     /// <summary>
-    /// An assertion failed. This is reported only if no other key fails for another reason, of which it may be a
-    /// consequence.
+    /// An assertion or a condition failed. This is reported only if no other key fails for another reason, of which it
+    /// may be a consequence.
     /// </summary>
     AssertionFailed,
     Refused,
@@ -85,14 +85,15 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
                     ? request.AssertionLevel == AssertionLevel.Strict
                     : request.AssertionLevel != AssertionLevel.Off
             );
+        var needsValue = asserts || mutation.Condition is not null;
         var newest =
-            (!asserts && (isProtected || IsUnwritten(mutation, key))) || IsRangeUnwritten
+            (!needsValue && (isProtected || IsUnwritten(mutation, key))) || IsRangeUnwritten
                 ? null
                 : reader.SeekWrite(key.Span, ulong.MaxValue);
         if (!isProtected && CheckNewest(index, key, newest) is { } refused)
             return refused;
-        if (asserts && CheckAssertion(mutation, key, newest) is { } failed)
-            return CheckDecided(key) ?? failed;
+        if (needsValue && CheckValue(mutation, key, newest, asserts) is { } failed)
+            return CheckDecided(key) ?? new PrewriteCheckResult(PrewriteOutcome.AssertionFailed, failed);
         if (mutation.Op == Op.CheckNotExists)
             return new PrewriteCheckResult(PrewriteOutcome.Passed);
 
@@ -224,7 +225,8 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
         return null;
     }
 
-    private PrewriteCheckResult? CheckAssertion(Mutation mutation, ByteString key, CommittedWrite? newest)
+    /// <summary>Checks the mutation's assertion and its condition against the key's latest value.</summary>
+    private KeyError? CheckValue(Mutation mutation, ByteString key, CommittedWrite? newest, bool asserts)
     {
         var last = newest is { Write.ChangesData: false } change
             ? reader.FindPut(key.Span, change.CommitTs, ulong.MaxValue)
@@ -232,12 +234,14 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
         if (last?.Write.IsNewestFor(ulong.MaxValue) == false)
             last = null;
         var exists = last?.Write.Kind == WriteKind.Put;
-        if (exists == (mutation.Assertion == Assertion.Exist))
+        if (asserts && exists != (mutation.Assertion == Assertion.Exist))
+            return KeyErrors.AssertionFailed(key, _startTs, mutation.Assertion, last);
+        if (mutation.Condition is not { } condition)
             return null;
-        return new PrewriteCheckResult(
-            PrewriteOutcome.AssertionFailed,
-            KeyErrors.AssertionFailed(key, _startTs, mutation.Assertion, last)
-        );
+        ByteString? value = null;
+        if (exists)
+            value = condition.IgnoresValue ? ByteString.Empty : reader.ReadValue(key.Span, last!.Value.Write);
+        return condition.HoldsFor(value) ? null : new KeyError { FailedCondition = mutation.Key };
     }
 
     /// <param name="newestTs">

@@ -13,8 +13,8 @@ internal sealed class IndexMatcher(TableCatalog catalog, TableSchema table)
 
     private volatile IndexMap? _last;
 
-    /// <summary>The stored key of the last record whose entries a write has not found; null if none.</summary>
-    private volatile byte[]? _suspect;
+    /// <summary>The last entry that a write has not found; null if none.</summary>
+    private volatile Suspect? _suspect;
 
     /// <summary>Checks a revision once. After a finding, it checks again whenever the definition is read.</summary>
     /// <param name="lease">The program must be able to read its records.</param>
@@ -28,9 +28,9 @@ internal sealed class IndexMatcher(TableCatalog catalog, TableSchema table)
 
     /// <summary>Compares the latest state again, now and from now on with one more record.</summary>
     /// <returns>Null if the program can't read the table any more.</returns>
-    public async Task<IndexMap?> SuspectAsync(TupleKey record, CancellationToken cancellation)
+    public async Task<IndexMap?> SuspectAsync(IndexEntry missing, CancellationToken cancellation)
     {
-        _suspect = table.StoredKeyOf(record).ToArray();
+        _suspect = new Suspect(table.StoredKeyOf(missing.Owner).ToArray(), missing.Key);
         var lease = await catalog.ReadLatestAsync(table.Name, cancellation).ConfigureAwait(false);
         return lease is null || catalog.Compare(table, lease).ReadError is not null
             ? null
@@ -111,7 +111,7 @@ internal sealed class IndexMatcher(TableCatalog catalog, TableSchema table)
     }
 
     /// <inheritdoc cref="IndexDefinition.FindDifference"/>
-    private static async Task<string?> CompareAsync(
+    private async Task<string?> CompareAsync(
         IndexSchema schema,
         List<Row> rows,
         ISnapshot snapshot,
@@ -121,7 +121,11 @@ internal sealed class IndexMatcher(TableCatalog catalog, TableSchema table)
         List<IndexEntry> entries;
         try
         {
-            entries = [.. rows.SelectMany(schema.EntriesOf).Take(CheckedEntries)];
+            var suspect = _suspect?.Entry;
+            entries =
+            [
+                .. rows.SelectMany(schema.EntriesOf).OrderBy(entry => entry.Key != suspect).Take(CheckedEntries),
+            ];
         }
         catch (InvalidOperationException e)
         {
@@ -214,7 +218,10 @@ internal sealed class IndexMatcher(TableCatalog catalog, TableSchema table)
         var options = new ScanOptions { Limit = CheckedRecords, Reverse = true };
         var scan = snapshot.ScanAsync(table.Keys.Records.Bounds, options, cancellation);
         var pairs = await TableJob.ReadBatchAsync(scan).ConfigureAwait(false);
-        if (_suspect is { } key && await snapshot.GetAsync(key, cancellation).ConfigureAwait(false) is { } value)
+        if (
+            _suspect?.Record is { } key
+            && await snapshot.GetAsync(key, cancellation).ConfigureAwait(false) is { } value
+        )
             pairs.Insert(0, new Pair(key, value));
         var rows = new List<Row>();
         foreach (var pair in pairs)
@@ -231,4 +238,7 @@ internal sealed class IndexMatcher(TableCatalog catalog, TableSchema table)
 
         return rows;
     }
+
+    /// <summary>The stored keys of an entry and its record.</summary>
+    private sealed record Suspect(byte[] Record, TikvBytes Entry);
 }
