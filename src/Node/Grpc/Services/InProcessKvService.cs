@@ -4,6 +4,7 @@ using Grpc.Core;
 using TiKvActors.Actors.Dispatchers;
 using TiKvActors.Actors.Gateway;
 using TiKvActors.Node.Access;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Routing;
 using TiKvActors.Storage.Resources;
@@ -11,8 +12,9 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
-/// Serves requests of clients in the node's process as <see cref="KvService"/> does, but without the network. The store
-/// and its client never share a message or its bytes: whatever either may still refer to is copied. Thread-safe.
+/// Serves requests of clients in the node's process as <see cref="KvService"/> does, but without the network. A client
+/// builds each request for one attempt, so the store takes it over. Whatever either side may still change is copied.
+/// Thread-safe.
 /// </summary>
 /// <param name="addresses">host:port under which PD lists the store, for each transport.</param>
 internal sealed class InProcessKvService(
@@ -42,16 +44,18 @@ internal sealed class InProcessKvService(
     {
         var gateway = CurrentGateway();
         var shard = actors.GatewayFor(request);
-        var bytes = request.ToByteArray();
-        if (bytes.Length > maxRequestBytes)
+        var bytes = request.CalculateSize();
+        if (bytes > maxRequestBytes)
             throw RpcErrors.Of(
                 StatusCode.ResourceExhausted,
-                $"a request of {bytes.Length} bytes exceeds tikv.grpc.max-receiving-size"
+                $"a request of {bytes} bytes exceeds tikv.grpc.max-receiving-size"
             );
-        var copy = (IRegionRequest)request.Descriptor.Parser.ParseFrom(bytes);
-        if (access.Screen(CallerIdentification.InProcess, copy) is { } refusal)
+        // The rows of an import are in their writer's buffers.
+        if (request is IBulkRequest)
+            request = Copy(request);
+        if (access.Screen(CallerIdentification.InProcess, request) is { } refusal)
             return refusal;
-        rules.Prepare(copy, attempt.Timeout);
+        rules.Prepare(request, attempt.Timeout);
 
         using var memory = gateway.ResponseMemory.OpenAccount();
         var reply = new TaskCompletionSource<IRegionResponse>(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -62,25 +66,28 @@ internal sealed class InProcessKvService(
         {
             if (reply.Task.IsCanceled || !delivery.TryMarkSent())
                 throw new OperationCanceledException(attempt.Token);
-            var message = new MemoryTrackedRequest(copy, memory);
+            var message = new MemoryTrackedRequest(request, memory);
             var sender = gateway.SenderFor(reply);
-            var isRead = copy is GetRequest or RawGetRequest or BatchGetRequest or RawBatchGetRequest or IScanRequest;
+            var isRead =
+                request is GetRequest or RawGetRequest or BatchGetRequest or RawBatchGetRequest or IScanRequest;
             if (isRead)
                 SharedThreads.SendAsGuest(actors.System, () => shard.Tell(message, sender), reply.Task);
             else
                 shard.Tell(message, sender);
             var response = await reply.Task.ConfigureAwait(false);
             rules.Inspect(response);
-            // Rows are read for this response alone. Region errors refer to the store's regions and peers.
-            return isRead && response.RegionError is null
-                ? response
-                : (IRegionResponse)response.Descriptor.Parser.ParseFrom(response.ToByteArray());
+            // Other responses and region errors may refer to the store's regions and peers.
+            var isOwn = (isRead || response is PrewriteResponse or CommitResponse) && response.RegionError is null;
+            return isOwn ? response : Copy(response);
         }
         catch (OperationCanceledException) when (gateway.Stopped.IsCancellationRequested)
         {
             throw RpcErrors.Unavailable("the store has stopped or is restarting");
         }
     }
+
+    private static T Copy<T>(T message)
+        where T : IMessage => (T)message.Descriptor.Parser.ParseFrom(message.ToByteArray());
 
     private static void Cancel(object? reply, CancellationToken token) =>
         ((TaskCompletionSource<IRegionResponse>)reply!).TrySetCanceled(token);
