@@ -67,7 +67,7 @@ internal sealed class MartenOrders(NpgsqlDataSource pool, int count) : Orders(co
             );
             var source = (await session.LoadAsync<Order>(fromId, cancellation))!;
             var target = (await session.LoadAsync<Order>(toId, cancellation))!;
-            session.Update(source with { Amount = source.Amount - 1 }, target with { Amount = target.Amount + 1 });
+            session.Update(Changed(source, -1), Changed(target, 1));
             await session.SaveChangesAsync(cancellation);
         });
 

@@ -51,11 +51,19 @@ internal abstract class Orders(int count)
     /// <summary>Inserts orders in one transaction.</summary>
     public abstract Task InsertAsync(IEnumerable<Order> orders, CancellationToken cancellation);
 
-    /// <summary>Reads two orders, one after the other, and changes both amounts. Retries after a conflict.</summary>
+    /// <summary>Reads two orders, one after the other, and changes both. Retries after a conflict.</summary>
     public abstract Task TransferAsync(long fromId, long toId, CancellationToken cancellation);
 
     /// <summary>Inserts a line, whose order must exist.</summary>
     public abstract Task InsertAsync(OrderLine line, CancellationToken cancellation);
+
+    /// <summary>Changes the amount, and with the score also an index.</summary>
+    protected static Order Changed(Order order, int amount) =>
+        order with
+        {
+            Amount = order.Amount + amount,
+            Score = Random.Shared.Next(),
+        };
 
     protected static string JsonOf<T>(T document) => JsonSerializer.Serialize(document, JsonSerializerOptions.Web);
 

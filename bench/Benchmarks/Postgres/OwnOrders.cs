@@ -57,8 +57,8 @@ internal sealed class OwnOrders : Orders
             {
                 var source = (await _orders.GetAsync(transaction, fromId, cancellation))!;
                 var target = (await _orders.GetAsync(transaction, toId, cancellation))!;
-                await _orders.PutAsync(transaction, source with { Amount = source.Amount - 1 }, cancellation);
-                await _orders.PutAsync(transaction, target with { Amount = target.Amount + 1 }, cancellation);
+                await _orders.PutAsync(transaction, Changed(source, -1), cancellation);
+                await _orders.PutAsync(transaction, Changed(target, 1), cancellation);
             },
             cancellation
         );

@@ -45,7 +45,8 @@ internal static class PostgresCommand
         var actors = new Option<bool>("--actors") { Description = "Reach our cluster by actor messages" };
         var postgres = new Option<string>("--postgres")
         {
-            Description = "The directory of initdb and pg_ctl (default: on the PATH, or in /usr/lib/postgresql)",
+            Description =
+                "The directory of initdb and pg_ctl (default: the newest on the PATH or in /usr/lib/postgresql)",
             HelpName = "DIR",
         };
         var alone = new Option<bool>("--no-postgres") { Description = "Measure only this build" };

@@ -1,3 +1,4 @@
+using System.Globalization;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Stress;
 
@@ -9,18 +10,26 @@ internal sealed record PostgresInstallation(string Programs, string Version)
     private const string DebianRoot = "/usr/lib/postgresql";
     private static readonly string[] _required = ["initdb", "pg_ctl", "pg_basebackup"];
 
-    /// <param name="directory">Null: searches the PATH, and then the places where Debian installs PostgreSQL.</param>
+    private int Major => int.Parse(string.Concat(Version.TakeWhile(char.IsAsciiDigit)), CultureInfo.InvariantCulture);
+
+    /// <param name="directory">Null: the newest on the PATH, or in the places where Debian installs PostgreSQL.</param>
     /// <exception cref="CommandException">The programs are missing.</exception>
     public static PostgresInstallation Find(string? directory)
     {
         var candidates = directory is null ? UsualDirectories() : [directory];
-        var found = candidates.FirstOrDefault(path => _required.All(name => File.Exists(Path.Combine(path, name))))
+        return candidates
+            .Where(path => _required.All(name => File.Exists(Path.Combine(path, name))))
+            .Select(path => In(Path.GetFullPath(path)))
+            .MaxBy(found => found.Major)
             ?? throw new CommandException(
                 ExitCode.BadUsage,
                 $"{string.Join(", ", _required)} were not found: "
                     + "install PostgreSQL (Debian: postgresql), or name their directory with --postgres"
             );
-        var programs = Path.GetFullPath(found);
+    }
+
+    private static PostgresInstallation In(string programs)
+    {
         // The output begins with "pg_ctl (PostgreSQL) 15.4".
         var version = ExternalProgram.Run(Path.Combine(programs, "pg_ctl"), "--version").Split()[2];
         return new PostgresInstallation(programs, version);
@@ -33,7 +42,7 @@ internal sealed record PostgresInstallation(string Programs, string Version)
         return
         [
             .. path.Split(Path.PathSeparator, StringSplitOptions.RemoveEmptyEntries),
-            .. versions.OrderDescending(StringComparer.Ordinal).Select(version => Path.Combine(version, "bin")),
+            .. versions.Select(version => Path.Combine(version, "bin")),
         ];
     }
 }

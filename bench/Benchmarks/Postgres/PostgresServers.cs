@@ -41,12 +41,15 @@ internal sealed class PostgresServers(PostgresInstallation installation) : IDisp
             "--auth=scram-sha-256",
             "--no-locale"
         );
+        // PostgreSQL's manual advises a quarter of the memory. Its default of 128 MB would not hold a table.
+        var bufferBytes = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 4 / (1 + standbys);
         File.AppendAllText(
             PathOf("primary/postgresql.conf"),
             $"""
             listen_addresses = '{Address}'
             unix_socket_directories = ''
             max_connections = {2 * MaxCallers}
+            shared_buffers = {bufferBytes >> 20}MB
             synchronous_standby_names = '{(standbys > 0 ? "ANY 1 (*)" : "")}'
 
             """

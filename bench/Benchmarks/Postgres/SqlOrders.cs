@@ -82,11 +82,12 @@ internal sealed class SqlOrders(NpgsqlDataSource pool, int count) : Orders(count
     }
 
     private static NpgsqlBatchCommand UpdateOf(Order order) =>
-        new("UPDATE orders SET json = $2 WHERE id = $1")
+        new("UPDATE orders SET score = $2, json = $3 WHERE id = $1")
         {
             Parameters =
             {
                 new NpgsqlParameter<long> { TypedValue = order.Id },
+                new NpgsqlParameter<int> { TypedValue = order.Score },
                 new NpgsqlParameter<string> { TypedValue = JsonOf(order) },
             },
         };
@@ -101,8 +102,8 @@ internal sealed class SqlOrders(NpgsqlDataSource pool, int count) : Orders(count
         var source = await GetAsync(fromId);
         var target = await GetAsync(toId);
         await using var updates = new NpgsqlBatch(connection);
-        updates.BatchCommands.Add(UpdateOf(source with { Amount = source.Amount - 1 }));
-        updates.BatchCommands.Add(UpdateOf(target with { Amount = target.Amount + 1 }));
+        updates.BatchCommands.Add(UpdateOf(Changed(source, -1)));
+        updates.BatchCommands.Add(UpdateOf(Changed(target, 1)));
         await updates.ExecuteNonQueryAsync(cancellation);
         await transaction.CommitAsync(cancellation);
 

@@ -21,7 +21,7 @@ internal sealed class SqliteOrders(int count) : Orders(count), IDisposable
         """;
 
     private const string ById = "SELECT json FROM orders WHERE id = ?1";
-    private const string Update = "UPDATE orders SET json = ?2 WHERE id = ?1";
+    private const string Update = "UPDATE orders SET score = ?2, json = ?3 WHERE id = ?1";
 
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("tkv-postgres-");
     private readonly ConcurrentBag<Connection> _readers = [];
@@ -65,8 +65,8 @@ internal sealed class SqliteOrders(int count) : Orders(count), IDisposable
         {
             var source = Writer.Query(ById, fromId).Single();
             var target = Writer.Query(ById, toId).Single();
-            Writer.Run(Update, fromId, JsonOf(source with { Amount = source.Amount - 1 }));
-            Writer.Run(Update, toId, JsonOf(target with { Amount = target.Amount + 1 }));
+            foreach (var order in new[] { Changed(source, -1), Changed(target, 1) })
+                Writer.Run(Update, order.Id, order.Score, JsonOf(order));
         });
 
     public void Dispose()
