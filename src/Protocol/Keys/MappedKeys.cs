@@ -22,7 +22,25 @@ internal static class MappedKeys
         var leading = TupleEncoding.LengthOfParts(name, mapping.LeadingElements);
         if (name.IsEmpty || name.Length > RequestLimits.MaxKeyBytes || leading < 0)
             return null;
-        return [.. prefix, .. name[..leading], .. mapping.Infix.Span, .. name[leading..]];
+        return KeyOf(prefix, name, leading, mapping.Infix.Span);
+    }
+
+    /// <summary>Returns the prefix and the name, with the infix after the name's leading bytes.</summary>
+    /// <param name="spareBytes">The number of zeros to append, which the caller can fill.</param>
+    public static byte[] KeyOf(
+        ReadOnlySpan<byte> prefix,
+        ReadOnlySpan<byte> name,
+        int leading,
+        ReadOnlySpan<byte> infix,
+        int spareBytes = 0
+    )
+    {
+        var key = new byte[prefix.Length + name.Length + infix.Length + spareBytes];
+        prefix.CopyTo(key);
+        name[..leading].CopyTo(key.AsSpan(prefix.Length));
+        infix.CopyTo(key.AsSpan(prefix.Length + leading));
+        name[leading..].CopyTo(key.AsSpan(prefix.Length + leading + infix.Length));
+        return key;
     }
 
     /// <summary>Returns the encoded elements of the name in a row; empty if it has none.</summary>

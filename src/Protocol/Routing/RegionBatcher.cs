@@ -58,7 +58,8 @@ internal sealed class RegionBatcher(RegionRouter router, CallEnvironment environ
         int? maxKeys = null
     )
     {
-        var slots = new SemaphoreSlim(environment.Limits.MaxParallelShares);
+        // Most calls need a single request.
+        SemaphoreSlim? slots = null;
         var limit = maxKeys ?? environment.Limits.MaxBatchRequests;
         var planned = await PlanAsync(call, items, limit).ConfigureAwait(false);
         await SendAllAsync(call, planned, limit).ConfigureAwait(false);
@@ -68,7 +69,8 @@ internal sealed class RegionBatcher(RegionRouter router, CallEnvironment environ
             // Retries are a loop. As a recursion, hundreds of them would all be on the stack when the call ends.
             while (shares is [var (region, shareItems)])
             {
-                var again = await SendAsync(part, region, shareItems).ConfigureAwait(false);
+                var sending = slots is null ? send(part, region, shareItems) : SendAsync(part, region, shareItems);
+                var again = await sending.ConfigureAwait(false);
                 if (again.Count == 0)
                     return;
                 if (hasLargeResponses && part.FailedOnBusyStore)
@@ -76,6 +78,7 @@ internal sealed class RegionBatcher(RegionRouter router, CallEnvironment environ
                 shares = await PlanAsync(part, again, maxItems).ConfigureAwait(false);
             }
 
+            slots ??= new SemaphoreSlim(environment.Limits.MaxParallelShares);
             Task[] sends = [.. shares.Select(share => SendAllAsync(part.ForPart(), [share], maxItems))];
             try
             {
@@ -132,7 +135,7 @@ internal sealed class RegionBatcher(RegionRouter router, CallEnvironment environ
         int maxItems
     )
     {
-        var shares = new List<(CachedRegion Region, List<BatchKey> Items)>();
+        var shares = new List<(CachedRegion Region, List<BatchKey> Items)>(capacity: 1);
         CachedRegion? region = null;
         List<BatchKey> share = [];
         long bytes = 0;

@@ -66,7 +66,7 @@ internal sealed class IndexSchema(
     TableSchema table,
     string name,
     Type valueType,
-    Func<object, IEnumerable<object?>> valuesOf,
+    Func<object, object?[]> valuesOf,
     TableSchema? parent = null,
     bool isExpiry = false
 )
@@ -139,19 +139,12 @@ internal sealed class IndexSchema(
     {
         if (row is null)
             return [];
-        var partition = Section.IsPartitioned ? row.Key.First : default;
         var values = ValuesOf(row);
-        var entries = new List<IndexEntry>(values.Count);
+        var entries = new List<IndexEntry>(values.Length);
         foreach (var parts in values)
         {
-            // As in SQL, a value with a null equals no other value, and names no parent.
-            var hasNull = parts.HasNull;
-            if (hasNull && Parent is not null)
-                continue;
-            var value = partition.Concat(parts);
-            var key = Section.KeyOf(value);
-            var isUnique = IsUnique && !hasNull;
-            entries.Add(new(this, isUnique ? key : key.AppendNested(row.Key), value, row.Key, isUnique));
+            if (EntryOf(row, parts) is { } entry)
+                entries.Add(entry);
         }
 
         return entries.Count > 1 ? [.. entries.DistinctBy(entry => entry.Key)] : entries;
@@ -243,16 +236,17 @@ internal sealed class IndexSchema(
         return rows;
     }
 
-    public List<TupleKey> ValuesOf(object record)
+    public TupleKey[] ValuesOf(object record)
     {
-        var values = new List<TupleKey>(capacity: 1);
-        foreach (var value in valuesOf(record))
-            values.Add(Type.Encode(value));
-        return values;
+        var values = valuesOf(record);
+        var encoded = new TupleKey[values.Length];
+        for (var i = 0; i < values.Length; i++)
+            encoded[i] = Type.Encode(values[i]);
+        return encoded;
     }
 
     /// <inheritdoc cref="EntriesOf" path="/exception"/>
-    public List<TupleKey> ValuesOf(Row row) => Run(row, static (index, record) => index.ValuesOf(record));
+    public TupleKey[] ValuesOf(Row row) => Run(row, static (index, record) => index.ValuesOf(record));
 
     /// <summary>Returns the time at which a record expires, with its kind; null if it never does.</summary>
     /// <inheritdoc cref="EntriesOf" path="/exception"/>
@@ -270,11 +264,22 @@ internal sealed class IndexSchema(
         }
     }
 
-    private bool HasEntry(Row row, ReadOnlySpan<byte> key)
+    private IndexEntry? EntryOf(Row row, TupleKey parts)
     {
-        foreach (var entry in EntriesOf(row))
+        // As in SQL, a value with a null equals no other value, and names no parent.
+        var hasNull = parts.HasNull;
+        if (hasNull && Parent is not null)
+            return null;
+        var value = Section.IsPartitioned ? row.Key.First.Concat(parts) : parts;
+        var isUnique = IsUnique && !hasNull;
+        return new(this, isUnique ? Section.KeyOf(value) : Section.KeyOf(value, row.Key), value, row.Key, isUnique);
+    }
+
+    private bool HasEntry(Row row, TikvBytes key)
+    {
+        foreach (var parts in ValuesOf(row))
         {
-            if (key.SequenceEqual(entry.Key.Span))
+            if (EntryOf(row, parts)?.Key == key)
                 return true;
         }
 

@@ -31,11 +31,8 @@ internal sealed class TableQuery<T>(TableSchema table, IndexSchema? index, Tuple
     public async Task<Row?> GetAsync(ITransactionalReader reader, TupleKey key, CancellationToken cancellation)
     {
         using var view = await OpenAsync(reader, cancellation).ConfigureAwait(false);
-        var storedKey = table.StoredKeyOf(key);
-        var found = await view.GetAsync(storedKey, cancellation).ConfigureAwait(false);
-        return found.With(storedKey) is { } record
-            ? view.Visible(table.Read(key, record.Pair.Value, view.Serializer))
-            : null;
+        var found = await view.GetAsync(table.StoredKeyOf(key), cancellation).ConfigureAwait(false);
+        return view.Visible(table.Read(key, found, view.Serializer));
     }
 
     public async Task<IReadOnlyList<T?>> BatchGetAsync(

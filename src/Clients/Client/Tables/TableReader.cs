@@ -83,6 +83,7 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IBo
     {
         if (options is { KeysOnly: true })
             throw new InvalidRequestException("a table or an index returns records: don't set KeysOnly");
+        await EnsureSnapshotAsync(cancellationToken).ConfigureAwait(false);
         var scan = _source.ScanMappedAsync(range, options, _mapping, cancellationToken).ConfigureAwait(false);
         await using var pairs = scan.GetAsyncEnumerator();
         while (await LeaveQueue(pairs.MoveNextAsync()))
@@ -140,12 +141,8 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IBo
 
         var lease = await catalog.CheckReaderAsync(table, Snapshot, cancellation).ConfigureAwait(false);
         var hasExpiry = table.HasExpiry || lease is { Definition.HasExpiry: true };
-        if (_transaction is null && Snapshot is null && (index is not null || hasExpiry))
-        {
-            _ownSnapshot = await catalog.Client.SnapshotAsync(cancellation).ConfigureAwait(false);
-            _source = ReaderHandle.Open(_ownSnapshot);
-        }
-
+        if (index is not null || hasExpiry)
+            await EnsureSnapshotAsync(cancellation).ConfigureAwait(false);
         if (index is not null && _transaction is not null)
         {
             _transaction.Replacing += KeepOriginal;
@@ -163,6 +160,14 @@ internal sealed class TableReader(IClientReader source, TableSchema table) : IBo
             var snapshot = await FixSnapshotAsync(cancellation).ConfigureAwait(false);
             Expiry = await catalog.FindExpiryAsync(table, snapshot, cancellation).ConfigureAwait(false);
         }
+    }
+
+    private async ValueTask EnsureSnapshotAsync(CancellationToken cancellation)
+    {
+        if (_transaction is not null || Snapshot is not null)
+            return;
+        _ownSnapshot = await TableCatalog.Of(_source).Client.SnapshotAsync(cancellation).ConfigureAwait(false);
+        _source = ReaderHandle.Open(_ownSnapshot);
     }
 
     private Task<ISnapshot> FixSnapshotAsync(CancellationToken cancellation) =>

@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Text.Json.Serialization.Metadata;
+using TiKvActors.Client.Transactions;
 
 namespace TiKvActors.Client.Tables;
 
@@ -165,8 +166,8 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
         if (KeyOf(row.Record) != row.Key)
             throw Unstable($"table {Name}", row.Key);
         // A mistake in a function shows at once, so later writes needn't run it three times.
-        if (!_hasCheckedFunctions)
-            Indexes.ForEach(index => index.CheckStable(given, row));
+        for (var i = 0; !_hasCheckedFunctions && i < Indexes.Count; i++)
+            Indexes[i].CheckStable(given, row);
         _hasCheckedFunctions = true;
         return row;
     }
@@ -201,6 +202,11 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
             );
         }
     }
+
+    /// <summary>Reads the result of a get. Returns null if the record is absent.</summary>
+    /// <inheritdoc cref="Read(TupleKey, byte[], ITikvSerializer)" path="/exception"/>
+    public Row? Read(TupleKey key, MappedValue found, ITikvSerializer serializer) =>
+        found.With(key) is { } record ? Read(key, record.Pair.Value, serializer) : null;
 
     /// <summary>Reads a stored value, and lets the errors of the class and the migrations pass.</summary>
     public object Parse(byte[] value, ITikvSerializer serializer) =>

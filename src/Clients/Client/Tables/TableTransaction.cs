@@ -14,7 +14,7 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
     private readonly Dictionary<string, DefinitionLease> _leases = [];
     private readonly Dictionary<TableSchema, WriteRules> _written = [];
     private readonly HashSet<(IndexSchema Reference, TupleKey Key)> _deletedParents = [];
-    private readonly Dictionary<TikvBytes, TikvBytes> _recordByEntry = [];
+    private readonly List<IndexEntry> _changed = [];
     private List<(TikvBytes Key, Action Action)>? _afterCommit;
 
     /// <summary>Raised with the stored key and the value of an indexed record, before a write changes it.</summary>
@@ -27,7 +27,16 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
     /// <summary>What the layer above tables keeps in the transaction; null if nothing.</summary>
     public object? Note { get; set; }
 
-    public ulong LeaseEnd => _leases.Count == 0 ? ulong.MaxValue : _leases.Values.Min(lease => lease.End);
+    public ulong LeaseEnd
+    {
+        get
+        {
+            var end = ulong.MaxValue;
+            foreach (var (_, lease) in _leases)
+                end = Math.Min(end, lease.End);
+            return end;
+        }
+    }
 
     public static TableTransaction Of(ITransaction transaction) =>
         ReaderHandle.Open(transaction).Transaction?.GetLayer(static own => new TableTransaction(own))
@@ -175,13 +184,15 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
     public void NoteChanged(IndexEntry entry)
     {
         lock (_gate)
-            _recordByEntry[entry.Key] = entry.Index.Table.StoredKeyOf(entry.Owner);
+            _changed.Add(entry);
     }
 
     public TikvBytes OriginOf(TikvBytes key)
     {
         lock (_gate)
-            return _recordByEntry.GetValueOrDefault(key, key);
+            return _changed.FindLast(entry => entry.Key == key) is { Index: { } index, Owner: var owner }
+                ? index.Table.StoredKeyOf(owner)
+                : key;
     }
 
     /// <summary>Runs an action after the commit, unless a savepoint has undone the write of a key.</summary>

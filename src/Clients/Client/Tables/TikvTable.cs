@@ -81,7 +81,7 @@ public sealed class TikvTable<T, TKey>
     /// <exception cref="InvalidOperationException">The table is in use already.</exception>
     /// <exception cref="ArgumentException">A value cannot have this type.</exception>
     public TikvIndex<T> Index<TValue>(string name, Func<T, TValue> value, bool isCovering = false) =>
-        MultiIndex(name, One(value), isCovering);
+        DeclareIndex<TValue>(name, One(value), isCovering);
 
     /// <summary>Declares an index with any number of values for a record.</summary>
     /// <inheritdoc cref="Index" path="/*[not(self::summary)]"/>
@@ -89,11 +89,7 @@ public sealed class TikvTable<T, TKey>
         string name,
         Func<T, IEnumerable<TValue>?> values,
         bool isCovering = false
-    ) =>
-        new(
-            Declare(new IndexSchema(_schema, name, typeof(TValue), Untyped(values)) { IsCovering = isCovering }),
-            partition: default
-        );
+    ) => DeclareIndex<TValue>(name, Many(values), isCovering);
 
     /// <summary>Declares an index in which no two records have the same value, unless it contains a null.</summary>
     /// <inheritdoc cref="Index" path="/*[not(self::summary)]"/>
@@ -101,7 +97,7 @@ public sealed class TikvTable<T, TKey>
         string name,
         Func<T, TValue> value,
         bool isCovering = false
-    ) => UniqueMultiIndex(name, One(value), isCovering);
+    ) => DeclareUnique<TValue>(name, One(value), isCovering);
 
     /// <summary>Declares a unique index with any number of values for a record.</summary>
     /// <inheritdoc cref="Index" path="/*[not(self::summary)]"/>
@@ -109,17 +105,7 @@ public sealed class TikvTable<T, TKey>
         string name,
         Func<T, IEnumerable<TValue>?> values,
         bool isCovering = false
-    ) =>
-        new(
-            Declare(
-                new IndexSchema(_schema, name, typeof(TValue), Untyped(values))
-                {
-                    IsUnique = true,
-                    IsCovering = isCovering,
-                }
-            ),
-            partition: default
-        );
+    ) => DeclareUnique<TValue>(name, Many(values), isCovering);
 
     /// <summary>Declares that a record needs its parent, at any isolation level. TiKV doesn't support this.</summary>
     /// <param name="parentKey">Returns the parent's key; null if there is no parent.</param>
@@ -159,7 +145,7 @@ public sealed class TikvTable<T, TKey>
         OnDelete onDelete = OnDelete.Refuse
     )
         where TParent : class
-        where TParentKey : notnull => DeclareReference(name, parent, parentKeys, onDelete);
+        where TParentKey : notnull => DeclareReference(name, parent, Many(parentKeys), onDelete);
 
     /// <summary>
     /// Declares when records expire. From then on, reads and writes treat them as deleted. Each client that writes the
@@ -184,7 +170,7 @@ public sealed class TikvTable<T, TKey>
     {
         ArgumentNullException.ThrowIfNull(expires);
         // Records that are older than their member have its default, or a time computed from that.
-        var times = Untyped<DateTime>(record => expires(record) is { Year: >= 1900 } time ? [time] : []);
+        var times = Many<DateTime>(record => expires(record) is { Year: >= 1900 } time ? [time] : []);
         var index = Declare(new IndexSchema(_schema, "expiry", typeof(DateTime), times, isExpiry: true));
         return new(index, partition: default);
     }
@@ -432,16 +418,16 @@ public sealed class TikvTable<T, TKey>
         CancellationToken cancellationToken = default
     ) => new TableWatch<T>(_schema, client).RunAsync(range, options, cancellationToken);
 
-    private static Func<T, IEnumerable<TValue>> One<TValue>(Func<T, TValue> value)
+    private static Func<object, object?[]> One<TValue>(Func<T, TValue> value)
     {
         ArgumentNullException.ThrowIfNull(value);
-        return record => [value(record)];
+        return record => [value((T)record)];
     }
 
-    private static Func<object, IEnumerable<object?>> Untyped<TValue>(Func<T, IEnumerable<TValue>?> values)
+    private static Func<object, object?[]> Many<TValue>(Func<T, IEnumerable<TValue>?> values)
     {
         ArgumentNullException.ThrowIfNull(values);
-        return record => values((T)record)?.Cast<object?>() ?? [];
+        return record => values((T)record)?.Cast<object?>().ToArray() ?? [];
     }
 
     private static string VersionOf(byte[] value) => Convert.ToHexStringLower(SHA256.HashData(value).AsSpan(..16));
@@ -452,17 +438,30 @@ public sealed class TikvTable<T, TKey>
         return index;
     }
 
-    private TikvIndex<T> DeclareReference<TParent, TParentKey, TValue>(
+    private TikvIndex<T> DeclareIndex<TValue>(string name, Func<object, object?[]> values, bool isCovering) =>
+        new(Declare(new(_schema, name, typeof(TValue), values) { IsCovering = isCovering }), partition: default);
+
+    private TikvUniqueIndex<T, TValue> DeclareUnique<TValue>(
+        string name,
+        Func<object, object?[]> values,
+        bool isCovering
+    ) =>
+        new(
+            Declare(new(_schema, name, typeof(TValue), values) { IsUnique = true, IsCovering = isCovering }),
+            partition: default
+        );
+
+    private TikvIndex<T> DeclareReference<TParent, TParentKey>(
         string name,
         TikvTable<TParent, TParentKey> parent,
-        Func<T, IEnumerable<TValue>?> parentKeys,
+        Func<object, object?[]> parentKeys,
         OnDelete onDelete
     )
         where TParent : class
         where TParentKey : notnull
     {
         ArgumentNullException.ThrowIfNull(parent);
-        var reference = new IndexSchema(_schema, name, typeof(TParentKey), Untyped(parentKeys), parent._schema)
+        var reference = new IndexSchema(_schema, name, typeof(TParentKey), parentKeys, parent._schema)
         {
             Cascades = onDelete == OnDelete.Cascade,
         };

@@ -47,49 +47,51 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
         var hasEntries = indexes.Stored.Count + indexes.Unbuilt.Count > 0;
         var needsOld =
             op == Op.Put && (hasEntries || expiry is not null || rules.Records.LacksMembers || checkOld is not null);
-        var keys = rows.ConvertAll(row => row.Key);
-        if (needsOld)
+        var keys = needsOld ? rows.ConvertAll(row => row.Key) : null;
+        if (keys is not null && _transaction.IsPessimistic)
             await LockAsync(keys.Select(table.StoredKeyOf)).ConfigureAwait(false);
-        var values = new List<byte[]>();
-        var added = new List<(IndexEntry Entry, byte[] Record)>();
+        var values = new List<byte[]>(rows.Count);
+        var added = new List<AddedEntry>(rows.Count * indexes.Stored.Count);
+        _writes.EnsureCapacity(rows.Count + added.Capacity);
         while (values.Count < rows.Count)
         {
-            IReadOnlyList<Row?> olds = needsOld
-                ? await table.LoadFirstAsync(_transaction, keys[values.Count..], cancellation).ConfigureAwait(false)
-                : new Row?[rows.Count];
-            foreach (var found in olds)
+            var olds = keys is null ? null : await LoadFirstAsync(table, keys[values.Count..]).ConfigureAwait(false);
+            for (var i = 0; i < (olds?.Count ?? rows.Count); i++)
             {
                 var row = rows[values.Count];
                 var key = table.StoredKeyOf(row.Key);
-                var old = Deletes(key) ? null : found;
+                var old = Deletes(key) ? null : olds?[i];
                 checkOld?.Invoke(old);
                 expiry?.CheckTime(row, old);
-                foreach (var unbuilt in indexes.Unbuilt.Where(index => Governs(index, old, row)))
-                    await tables
-                        .RefuseUnbuiltAsync(unbuilt, indexes, old is not null, cancellation)
-                        .ConfigureAwait(false);
+                foreach (var unbuilt in indexes.Unbuilt)
+                {
+                    if (Governs(unbuilt, old, row))
+                        await tables
+                            .RefuseUnbuiltAsync(unbuilt, indexes, old is not null, cancellation)
+                            .ConfigureAwait(false);
+                }
+
                 var value = rules.Records.Encode(row, old);
                 values.Add(value);
                 Add(new KeyWrite(op, key, value));
-                added.AddRange(ChangeEntries(indexes, old, row with { Value = value }).Select(entry => (entry, value)));
+                ChangeEntries(indexes, old, value == row.Value ? row : row with { Value = value }, added);
             }
         }
 
         // These come after all deletions, so that one record can take over the unique value of another.
         await SpareForeignEntriesAsync().ConfigureAwait(false);
+        List<IndexEntry>? references = null;
         foreach (var (entry, record) in added)
         {
             if (entry.IsTooLong)
                 throw new InvalidRequestException(entry.TooLongError);
             Add(new KeyWrite(entry.IsUnique ? Op.Insert : Op.Put, entry.Key, entry.ToStoredValue(record)));
+            // A parent may be one of the rows.
+            if (entry.ParentKey is { } parent && (!_writes.ContainsKey(parent) || Deletes(parent)))
+                (references ??= []).Add(entry);
         }
 
-        // A parent may be one of the rows.
-        var references = added
-            .Select(one => one.Entry)
-            .Where(entry => entry.ParentKey is { } parent && (!_writes.ContainsKey(parent) || Deletes(parent)))
-            .ToList();
-        if (references.Count > 0)
+        if (references is not null)
             await RequireParentsAsync([.. references.DistinctBy(entry => (entry.Index, entry.Value))])
                 .ConfigureAwait(false);
         return values;
@@ -103,7 +105,7 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
         {
             var rewritten = row with { Value = rewrite(row) };
             Add(new KeyWrite(Op.Put, table.StoredKeyOf(row.Key), rewritten.Value));
-            ChangeEntries(rules.Indexes, row, rewritten);
+            ChangeEntries(rules.Indexes, row, rewritten, added: []);
         }
     }
 
@@ -116,7 +118,7 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
         var indexes = rules.Indexes;
         var unreadable = new HashSet<TupleKey>();
         foreach (var row in rows ?? [])
-            ChangeEntries(indexes, row, after: null);
+            ChangeEntries(indexes, row, after: null, added: []);
         var storedKeys = keys.ConvertAll(table.StoredKeyOf);
         if (rows is null && indexes.Stored.Count > 0)
         {
@@ -137,7 +139,8 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
                 ChangeEntries(
                     indexes,
                     value is null ? null : table.Read(keys[i], value, _transaction.Serializer),
-                    after: null
+                    after: null,
+                    added: []
                 );
             }
             catch (UnreadableValueException)
@@ -161,7 +164,8 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
 
         if (_writes.Count > 0)
             await _transaction.WriteAllAsync(_writes.Values, cancellation).ConfigureAwait(false);
-        _requiredReads.ForEach(_transaction.RequireUnchanged);
+        foreach (var range in _requiredReads)
+            _transaction.RequireUnchanged(range);
     }
 
     /// <summary>Returns whether a write gives a record a unique value or a parent.</summary>
@@ -182,6 +186,21 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
             // The build fails for this record too, so it has no entries. It must be possible to correct it.
             return [];
         }
+    }
+
+    /// <summary>Returns entries in a form that is quick to search. Most records have one in each index.</summary>
+    private static ICollection<IndexEntry> AsSet(List<IndexEntry> entries) =>
+        entries.Count > 4 ? entries.ToHashSet() : entries;
+
+    /// <inheritdoc cref="TableSchema.LoadFirstAsync"/>
+    private async ValueTask<List<Row?>> LoadFirstAsync(TableSchema table, List<TupleKey> keys)
+    {
+        if (keys is not [var key])
+            return await table.LoadFirstAsync(_transaction, keys, cancellation).ConfigureAwait(false);
+        var found = await _transaction
+            .GetMappedAsync(table.StoredKeyOf(key), mapping: null, cancellation)
+            .ConfigureAwait(false);
+        return [table.Read(key, found, _transaction.Serializer)];
     }
 
     private void Add(KeyWrite write)
@@ -276,43 +295,57 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
 
     /// <summary>Deletes the entries that a record no longer has, and updates its copies in the others.</summary>
     /// <param name="after">Has the value that is stored.</param>
-    /// <returns>The entries to add.</returns>
-    private List<IndexEntry> ChangeEntries(IndexMap indexes, Row? before, Row? after)
+    /// <param name="added">Gets the entries to add.</param>
+    private void ChangeEntries(IndexMap indexes, Row? before, Row? after, List<AddedEntry> added)
     {
         if (before is not null)
             tables.NoteReplacing(indexes.Table, before);
-        var added = new List<IndexEntry>();
         foreach (var one in indexes.Stored)
         {
             if (one is not { Schema: { } index, Definition: var stored })
                 continue;
-            var oldEntries = OldEntriesOf(index, stored.IsComplete, before);
+            var oldEntries = before is null ? null : OldEntriesOf(index, stored.IsComplete, before);
             var newEntries = index.EntriesOf(after);
-            var kept = oldEntries.Intersect(newEntries).ToHashSet();
-            foreach (var entry in oldEntries.Where(entry => !entry.IsTooLong))
+            if (oldEntries is not null)
+                RemoveOldEntries(oldEntries, AsSet(newEntries), stored, after);
+            if (!stored.AddsEntries)
+                continue;
+            var existing = oldEntries is null ? null : AsSet(oldEntries);
+            foreach (var entry in newEntries)
             {
-                var isKept = kept.Contains(entry);
-                if (isKept && !index.IsCovering)
+                if (existing?.Contains(entry) == true)
                     continue;
-                var write =
-                    isKept && stored.AddsEntries
-                        ? new KeyWrite(Op.Put, entry.Key, entry.ToStoredValue(after!.Value))
-                        : new KeyWrite(Op.Del, entry.Key);
-                Add(write);
-                tables.NoteChanged(entry);
-                if (!stored.IsComplete && entry.IsUnique)
-                    _possiblyForeign[entry] = write;
-                if (stored.IsComplete && !isKept && index.Table.OwnSerializer is null)
-                    _expected.Add(entry);
+                added.Add(new AddedEntry(entry, after!.Value));
+                if (before is not null)
+                    tables.NoteChanged(entry);
             }
-
-            if (stored.AddsEntries)
-                added.AddRange(newEntries.Except(oldEntries));
         }
+    }
 
-        if (before is not null)
-            added.ForEach(tables.NoteChanged);
-        return added;
+    private void RemoveOldEntries(
+        List<IndexEntry> entries,
+        ICollection<IndexEntry> kept,
+        IndexDefinition stored,
+        Row? after
+    )
+    {
+        foreach (var entry in entries)
+        {
+            var index = entry.Index;
+            var isKept = kept.Contains(entry);
+            if (entry.IsTooLong || (isKept && !index.IsCovering))
+                continue;
+            var write =
+                isKept && stored.AddsEntries
+                    ? new KeyWrite(Op.Put, entry.Key, entry.ToStoredValue(after!.Value))
+                    : new KeyWrite(Op.Del, entry.Key);
+            Add(write);
+            tables.NoteChanged(entry);
+            if (!stored.IsComplete && entry.IsUnique)
+                _possiblyForeign[entry] = write;
+            if (stored.IsComplete && !isKept && index.Table.OwnSerializer is null)
+                _expected.Add(entry);
+        }
     }
 
     private async Task RequireParentsAsync(List<IndexEntry> references)
@@ -360,4 +393,7 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
             .ConfigureAwait(false);
         _possiblyForeign.Clear();
     }
+
+    /// <param name="Record">The stored value of the entry's record.</param>
+    private readonly record struct AddedEntry(IndexEntry Entry, byte[] Record);
 }

@@ -34,13 +34,14 @@ internal sealed class KeyedMutex<TKey>(IContinuationQueue callers, TimeProvider 
     /// <returns>
     /// The caller's ticket. Disposing of it lets the next caller run. Null after the timeout.
     /// </returns>
-    public async Task<Ticket?> EnterAsync(TKey key, TimeSpan timeout, CancellationToken cancellation)
+    public async ValueTask<Ticket?> EnterAsync(TKey key, TimeSpan timeout, CancellationToken cancellation)
     {
-        var waiter = new TaskCompletionSource();
+        TaskCompletionSource waiter;
         lock (_byKey)
         {
             if (TryEnter(key) is { } ticket)
                 return ticket;
+            waiter = new TaskCompletionSource();
             _byKey[key].Enqueue(waiter);
         }
 

@@ -93,6 +93,10 @@ internal sealed class ReadSet(long maxBytes)
     /// <summary>Returns the range of <see cref="Complete"/> that contains a key.</summary>
     public ReadRange FindRangeOf(ByteString key) => _ranges.First(range => range.Contains(key));
 
+    /// <summary>Returns true if the set is known, without sorting it, to have only keys of the buffer.</summary>
+    public bool HasOnlyKeysOf(WriteBuffer writes) =>
+        _ranges.Count == 0 && _scans.Count == 0 && _unsorted.TrueForAll(key => writes.Find(key) is not null);
+
     /// <summary>Ends all scans where they are, and returns the ranges in ascending order.</summary>
     public IReadOnlyCollection<ReadRange> Complete()
     {

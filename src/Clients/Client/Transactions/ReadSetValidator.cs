@@ -36,6 +36,8 @@ internal sealed class ReadSetValidator(
         WriteBuffer writes
     )
     {
+        if (reads.HasOnlyKeysOf(writes))
+            return null;
         var unprotected = reads.Complete().Where(range => !range.IsOneKey || writes.Find(range.Start) is null);
         // A store recognizes the transaction's own locks by the snapshot's timestamp, unless the snapshot has moved.
         if (snapshot.Current != snapshot.Start)

@@ -7,7 +7,8 @@ namespace TiKvActors.Client.Transactions;
 /// <summary>A key that a transaction writes or locks, and what it is going to do with the key.</summary>
 internal sealed class BufferedKey(ByteString requestKey)
 {
-    public ByteString RequestKey { get; } = requestKey;
+    /// <summary>Never changes while the key is in a buffer.</summary>
+    public ByteString RequestKey { get; set; } = requestKey;
 
     /// <summary>
     /// The operation: Put, Insert, Del or CheckNotExists; Lock for a key that is locked and not written.
@@ -99,6 +100,7 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     );
 
     private readonly SortedSet<BufferedKey> _keys = new(KeyOrder);
+    private readonly BufferedKey _sought = new(ByteString.Empty);
     private long _bytes;
 
     /// <summary>The earlier states of changed keys, at most one per key and savepoint.</summary>
@@ -124,8 +126,11 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     /// </summary>
     public ByteString? Primary { get; private set; }
 
-    public BufferedKey? Find(ByteString requestKey) =>
-        _keys.TryGetValue(new BufferedKey(requestKey), out var own) ? own : null;
+    public BufferedKey? Find(ByteString requestKey)
+    {
+        _sought.RequestKey = requestKey;
+        return _keys.TryGetValue(_sought, out var own) ? own : null;
+    }
 
     public void Put(ByteString requestKey, ByteString value)
     {

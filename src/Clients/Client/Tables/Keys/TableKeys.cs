@@ -77,10 +77,15 @@ internal sealed class TableSection(TupleKey prefix, string name, bool isPartitio
     public KeyRange BoundsOf(TupleKey partition) =>
         KeyRange.Prefix(isPartitioned && partition == default ? prefix : KeyOf(partition));
 
-    public TupleKey KeyOf(TupleKey tuple)
+    public TupleKey KeyOf(TupleKey tuple) => TupleKey.FromEncoded(NewKey(tuple, spareBytes: 0));
+
+    /// <summary>Returns the key of an entry that ends with its owner, as a nested tuple. That has no nulls.</summary>
+    public TupleKey KeyOf(TupleKey tuple, TupleKey owner)
     {
-        var leading = TupleEncoding.LengthOfParts(tuple.Span, NamePosition);
-        byte[] key = [.. prefix.Span, .. tuple.Span[..leading], .. _name.Span, .. tuple.Span[leading..]];
+        var nestedBytes = owner.Span.Length + 2;
+        var key = NewKey(tuple, nestedBytes);
+        key[^nestedBytes] = TupleEncoding.NestedCode;
+        owner.Span.CopyTo(key.AsSpan(^(nestedBytes - 1)));
         return TupleKey.FromEncoded(key);
     }
 
@@ -94,7 +99,7 @@ internal sealed class TableSection(TupleKey prefix, string name, bool isPartitio
             Infix = UnsafeByteOperations.UnsafeWrap(((TikvBytes)_name).Memory),
         };
 
-    /// <summary>Reverses <see cref="KeyOf"/>. Returns null for a key of another section or table.</summary>
+    /// <summary>Reverses <see cref="KeyOf(TupleKey)"/>. Returns null for a key of another section or table.</summary>
     public TupleKey? Parse(TikvBytes key) =>
         TrySplit(key.Span, out var leading, out var rest) && TupleEncoding.IsWellFormed(rest)
             ? TupleKey.FromEncoded((byte[])[.. leading, .. rest])
@@ -109,6 +114,12 @@ internal sealed class TableSection(TupleKey prefix, string name, bool isPartitio
     }
 
     public bool Contains(Pair pair) => Parse(pair.Key) is not null;
+
+    private byte[] NewKey(TupleKey tuple, int spareBytes)
+    {
+        var leading = TupleEncoding.LengthOfParts(tuple.Span, NamePosition);
+        return MappedKeys.KeyOf(prefix.Span, tuple.Span, leading, _name.Span, spareBytes);
+    }
 
     /// <summary>Finds the parts before and after the section's name.</summary>
     /// <returns>False for a key of another section or table. Both parts are empty then.</returns>
