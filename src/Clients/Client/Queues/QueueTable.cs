@@ -14,7 +14,14 @@ internal sealed class QueueTable
     {
         Name = name;
         Class = jobClass;
-        Jobs = new(Prefix + name, job => job.Id) { OwnSerializer = JobRecord.Serializer };
+        Jobs = new(
+            new(Prefix + name, job => job.Id, isPartitioned: false)
+            {
+                OwnSerializer = JobRecord.Serializer,
+                Evolves = false,
+                ChecksEntries = false,
+            }
+        );
         ByState = Jobs.MultiIndex("state", StatesOf);
         // Its version raises the table's format, so it also keeps out programs that would lose a job's newer members.
         BySequence = Jobs.MultiIndex("sequence", job => job.Places).Version(2).Pending();

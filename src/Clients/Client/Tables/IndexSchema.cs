@@ -211,8 +211,7 @@ internal sealed class IndexSchema(
     )
     {
         var rows = await LoadFirstAsync(reader, entries, cancellation).ConfigureAwait(false);
-        // A queue deletes such entries when it meets them.
-        if (table.OwnSerializer is not null)
+        if (!table.ChecksEntries)
             return rows;
         foreach (var entry in entries.Take(rows.Count).Where((_, i) => rows[i] is null))
         {

@@ -6,7 +6,7 @@ internal static class TableHealth
     public static async Task<List<string>> FindProblemsAsync(ITransactionClient client, CancellationToken cancellation)
     {
         var catalog = TableCatalog.Of(client);
-        var problems = await Task.WhenAll(catalog.Tables.Where(table => table.OwnSerializer is null).Select(CheckAsync))
+        var problems = await Task.WhenAll(catalog.Tables.Where(table => table.ChecksEntries).Select(CheckAsync))
             .ConfigureAwait(false);
         return [.. problems.SelectMany(own => own).Distinct()];
 

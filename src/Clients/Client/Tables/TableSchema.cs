@@ -38,11 +38,14 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
     /// <summary>What the advice in errors calls the object that the application has declared.</summary>
     public string Noun { get; init; } = "table";
 
-    /// <summary>
-    /// Replaces the client's serializer, for records that the library itself declares. The stored migrations are then
-    /// not theirs: see <see cref="TableDefinition.ValueClass"/>.
-    /// </summary>
-    public ITikvSerializer? OwnSerializer { get; set; }
+    /// <summary>Replaces the client's serializer; null if none.</summary>
+    public ITikvSerializer? OwnSerializer { get; init; }
+
+    /// <summary>False if the stored migrations are not the records': see <see cref="TableDefinition.ValueClass"/>.</summary>
+    public bool Evolves { get; init; } = true;
+
+    /// <summary>False if the functions never change, and the table's owner mends the wrong entries that it meets.</summary>
+    public bool ChecksEntries { get; init; } = true;
 
     public abstract Type RecordType { get; }
 
@@ -259,17 +262,19 @@ internal abstract class TableSchema(string name, TupleType keyType, bool isParti
 }
 
 /// <inheritdoc/>
-internal sealed class TableSchema<T, TKey>(string name, Func<T, TKey> keyOf, bool isPartitioned)
+internal sealed class TableSchema<T, TKey>(string name, Func<T, TKey> key, bool isPartitioned)
     : TableSchema(name, new TupleType(typeof(TKey), $"the key of table {name}"), isPartitioned)
     where T : notnull
 {
     public override Type RecordType => typeof(T);
 
+    public Func<T, TKey> KeyFunction { get; } = key ?? throw new ArgumentNullException(nameof(key));
+
     public TupleKey Encode(TKey key) => KeyType.Encode(key);
 
     public override JsonTypeInfo ContractOf(JsonTikvSerializer serializer) => serializer.TypeInfo<T>();
 
-    protected override TupleKey KeyOf(object record) => Encode(keyOf((T)record));
+    protected override TupleKey KeyOf(object record) => Encode(KeyFunction((T)record));
 
     protected override byte[] Serialize(object record, ITikvSerializer serializer, out object? copy)
     {

@@ -34,7 +34,6 @@ public sealed class TikvTable<T, TKey>
     where TKey : notnull
 {
     private readonly TableSchema<T, TKey> _schema;
-    private readonly Func<T, TKey> _keyOf;
     private readonly TableQuery<T> _query;
 
     /// <summary>Declares a table. Its first write creates it.</summary>
@@ -46,14 +45,15 @@ public sealed class TikvTable<T, TKey>
     /// </param>
     /// <exception cref="ArgumentException">A key cannot have this type.</exception>
     public TikvTable(string name, Func<T, TKey> key, bool isPartitioned = false)
+        : this(new TableSchema<T, TKey>(name, key, isPartitioned)) { }
+
+    internal TikvTable(TableSchema<T, TKey> schema)
     {
-        ArgumentNullException.ThrowIfNull(key);
-        _schema = new(name, key, isPartitioned);
-        _keyOf = key;
-        _query = new(_schema, index: null, partition: default);
-        if (isPartitioned && _schema.KeyType.Elements.Length < 2)
+        _schema = schema;
+        _query = new(schema, index: null, partition: default);
+        if (schema.Keys.IsPartitioned && schema.KeyType.Elements.Length < 2)
             throw new ArgumentException(
-                $"table {name} is partitioned, so its key is a tuple that begins with the partition"
+                $"table {Name} is partitioned, so its key is a tuple that begins with the partition"
             );
     }
 
@@ -62,14 +62,8 @@ public sealed class TikvTable<T, TKey>
 
     internal TableSchema Schema => _schema;
 
-    /// <inheritdoc cref="TableSchema.OwnSerializer"/>
-    internal ITikvSerializer OwnSerializer
-    {
-        init => _schema.OwnSerializer = value;
-    }
-
     /// <summary>Returns a record's primary key.</summary>
-    public TKey KeyOf(T record) => _keyOf(record ?? throw new ArgumentNullException(nameof(record)));
+    public TKey KeyOf(T record) => _schema.KeyFunction(record ?? throw new ArgumentNullException(nameof(record)));
 
     /// <summary>Declares an index. If the table exists, it needs <see cref="TikvIndex{T}.BuildAsync"/>.</summary>
     /// <param name="name">Identifies the index in its table. It cannot contain a dot.</param>

@@ -343,7 +343,7 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
             tables.NoteChanged(entry);
             if (!stored.IsComplete && entry.IsUnique)
                 _possiblyForeign[entry] = write;
-            if (stored.IsComplete && !isKept && index.Table.OwnSerializer is null)
+            if (stored.IsComplete && !isKept && index.Table.ChecksEntries)
                 _expected.Add(entry);
         }
     }

@@ -244,7 +244,7 @@ internal sealed class IndexEditor(DefinitionEditor editor, ITransaction transact
         definition.Indexes[name] = stored;
         await editor.ReviseAsync(index.Table.Name, definition).ConfigureAwait(false);
         // Otherwise older programs could not read the samples.
-        if (definition.RequiredMigration == index.Table.Codec.Newest && index.Table.OwnSerializer is null)
+        if (definition.RequiredMigration == index.Table.Codec.Newest && index.Table.ChecksEntries)
             await PutSamplesAsync(index.StoredAs(name), stored, definition).ConfigureAwait(false);
         if (index.Parent is not null)
             await LinkAsync(index.Parent.Name, index.StoredAs(name).Link).ConfigureAwait(false);

@@ -32,7 +32,7 @@ internal sealed record IndexMap(
     public List<string> OutdatedSamples { get; init; } = [];
 
     /// <summary>True while a migration that the program lacks is being activated.</summary>
-    public bool IsShutOut => Table.OwnSerializer is null && Table.Codec.Newest < Definition.RequiredMigration;
+    public bool IsShutOut => Table.Evolves && Table.Codec.Newest < Definition.RequiredMigration;
 
     /// <summary>Returns why the program cannot write the table; null if it can.</summary>
     /// <param name="isDeletion">A deletion can find a record's entries without their function.</param>

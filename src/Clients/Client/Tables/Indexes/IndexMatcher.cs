@@ -50,13 +50,11 @@ internal sealed class IndexMatcher(TableCatalog catalog, TableSchema table)
         var definition = lease.Definition;
         // Disposing of it would end the caller's snapshot, which may have the same timestamp.
         var snapshot = catalog.Client.SnapshotAt(lease.LastRead);
-        // The library's own functions don't change.
-        var isChecked = table.OwnSerializer is null;
-        var samples = isChecked
+        var samples = table.ChecksEntries
             ? await IndexSamples.ReadAllAsync(snapshot, table.Keys, cancellation).ConfigureAwait(false)
             : [];
         var rows =
-            isChecked && table.Indexes.Count > 0
+            table.ChecksEntries && table.Indexes.Count > 0
                 ? await ReadSomeAsync(snapshot, cancellation).ConfigureAwait(false)
                 : [];
         var hasLocalTimes =
@@ -75,7 +73,9 @@ internal sealed class IndexMatcher(TableCatalog catalog, TableSchema table)
 
         var map = new IndexMap(table, lease, stored, [.. table.NewestIndexes.Where(IsUnbuilt)])
         {
-            OutdatedSamples = isChecked ? [.. samples.Keys.Union(definition.Indexes.Keys).Where(IsOutdated)] : [],
+            OutdatedSamples = table.ChecksEntries
+                ? [.. samples.Keys.Union(definition.Indexes.Keys).Where(IsOutdated)]
+                : [],
         };
         if (_last is not { } last || last.Lease.LastRead <= lease.LastRead)
             _last = map;

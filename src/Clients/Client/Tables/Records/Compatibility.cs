@@ -47,7 +47,7 @@ internal sealed class Compatibility
         _definition = definition;
         _serializer = serializer;
         _own = table.ShapeFor(serializer);
-        ReadError = definition.Defect ?? CheckKey() ?? (table.OwnSerializer is null ? CheckMigrations() : null);
+        ReadError = definition.Defect ?? CheckKey() ?? (table.Evolves ? CheckMigrations() : null);
         if (ReadError is not null || _own is null)
             return;
         _pending = table.Codec.StepsBetween(definition.Migration, table.Codec.Newest);
