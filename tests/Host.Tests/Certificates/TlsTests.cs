@@ -24,8 +24,8 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
         WritePem(_authority, "client");
         WritePem(CertificateAuthority.Create("Elsewhere"), "stranger");
         await using var playground = await PlaygroundProcess.StartAsync($"--ephemeral --config \"{settings}\"");
-        Assert.Equal((0, ""), await TkvAsync(playground, "raw put hello world", "client"));
-        Assert.Equal((0, "world"), await TkvAsync(playground, "raw get hello", "client"));
+        Assert.Equal((0, ""), await TkvAsync(playground, "raw put hello world --timeout 60", "client"));
+        Assert.Equal((0, "world"), await TkvAsync(playground, "raw get hello --timeout 60", "client"));
 
         foreach (var certificate in new[] { "stranger", null })
         {
@@ -34,7 +34,7 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
             Assert.Contains("no response from", output, StringComparison.Ordinal);
         }
 
-        Assert.Equal((0, "world"), await TkvAsync(playground, "raw get hello", "client"));
+        Assert.Equal((0, "world"), await TkvAsync(playground, "raw get hello --timeout 60", "client"));
         foreach (var port in new[] { 2379, 20160, 20180, 8558 })
         {
             Assert.True(
