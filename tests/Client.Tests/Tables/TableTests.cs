@@ -167,10 +167,7 @@ public sealed class TableTests : TableTestBase
                 "BatchGet Prewrite",
                 await RequestsOfAsync(t => _blog.Posts.InsertAsync(t, new(3, Author: 1)))
             );
-            Assert.Equal(
-                "BatchGet BatchGet Prewrite",
-                await RequestsOfAsync(t => _blog.Posts.PutAsync(t, new(3, "x", Author: 1)))
-            );
+            Assert.Equal("Get Prewrite", await RequestsOfAsync(t => _blog.Posts.PutAsync(t, new(3, "x", Author: 1))));
         });
 
     [Fact]

@@ -36,8 +36,8 @@ public sealed class TableWriteTests : TableTestBase
         });
 
     [Theory]
-    [InlineData(true, "BatchGet BatchGet Prewrite")]
-    [InlineData(false, "BatchGet BatchGet BatchGet Prewrite")]
+    [InlineData(true, "Get Get Prewrite")]
+    [InlineData(false, "Get Get BatchGet Prewrite")]
     public void Commit_checks_the_old_entries_of_all_puts(bool storesCheck, string requests) =>
         Time.Run(async () =>
         {
