@@ -1,4 +1,3 @@
-using Google.Protobuf;
 using TiKvActors.Client;
 using TiKvActors.Client.Tables;
 using TiKvActors.Protocol.Keys;
