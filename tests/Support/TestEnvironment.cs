@@ -44,6 +44,7 @@ public sealed class TestEnvironment
 
         // Child processes live for seconds. Optimizing their code and keeping it read-only would only slow them down.
         Environment.SetEnvironmentVariable("DOTNET_TC_CallCountThreshold", "0x4000");
+        Environment.SetEnvironmentVariable("DOTNET_TC_CallCountingDelayMs", "0x64");
         Environment.SetEnvironmentVariable("DOTNET_TieredPGO", "0");
         Environment.SetEnvironmentVariable("DOTNET_EnableWriteXorExecute", "0");
     }
