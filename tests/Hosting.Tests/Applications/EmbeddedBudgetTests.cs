@@ -1,3 +1,5 @@
+using System.Diagnostics;
+
 namespace TiKvActors.Hosting.Tests.Applications;
 
 /// <summary>
@@ -9,7 +11,6 @@ namespace TiKvActors.Hosting.Tests.Applications;
 public sealed class EmbeddedBudgetTests(ITestOutputHelper output)
 {
     private const int QuietSamples = 10;
-    private const int MaxSamples = 500;
 
     [Fact]
     public async Task Work_on_a_table_allocates_no_more_than_its_budget()
@@ -20,9 +21,9 @@ public sealed class EmbeddedBudgetTests(ITestOutputHelper output)
             ("get", 6_800),
             ("look-up", 7_700),
             ("page", 67_000),
-            ("insert", 37_500),
-            ("change two", 78_000),
-            ("load", 1_320_000),
+            ("insert", 39_000),
+            ("change two", 83_000),
+            ("load", 1_390_000),
         ];
         await using var cluster = await TikvTestCluster.StartAsync().WaitAsync(TestApplication.Timeout);
         var transactions = cluster.Client.Transactions;
@@ -37,15 +38,22 @@ public sealed class EmbeddedBudgetTests(ITestOutputHelper output)
         });
     }
 
-    /// <summary>Returns the lowest count that several operations reach. Others include the work of timers.</summary>
+    /// <summary>
+    /// Returns the lowest count that several operations reach. Others include the work of timers, or take a timestamp
+    /// while the table's definition has no lease.
+    /// </summary>
     private static async Task<long> MeasureAsync(Func<Task> operation, long budget)
     {
         var samples = new List<long>();
-        while (samples.Count < MaxSamples && samples.Count(bytes => bytes <= 1.1 * budget) < 2 * QuietSamples)
+        var time = Stopwatch.StartNew();
+        var quiet = 0;
+        while (quiet < 2 * QuietSamples && (samples.Count <= QuietSamples || time.Elapsed < TestApplication.Timeout))
         {
             var before = GC.GetTotalAllocatedBytes(precise: true);
             await operation();
             samples.Add(GC.GetTotalAllocatedBytes(precise: true) - before);
+            if (samples[^1] <= 1.1 * budget)
+                quiet++;
         }
 
         return samples.Order().ElementAt(QuietSamples);

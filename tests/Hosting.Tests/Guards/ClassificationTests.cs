@@ -25,6 +25,7 @@ public sealed class ClassificationTests(SecuredCluster cluster)
         "kvrpcpb.RawCASRequest.value",
         "kvrpcpb.RawCASRequest.previous_value",
         "kvrpcpb.Mutation.value",
+        "tikvactors.Condition.value",
         "coprocessor.Request.data",
         "kvrpcpb.ReadIndexRequest.ranges",
         // It follows the prefix of a row that the request has read: see KeyMappingTests.
