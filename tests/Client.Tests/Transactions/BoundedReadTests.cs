@@ -1,3 +1,4 @@
+using TiKvActors.Client.Tables;
 using TiKvActors.Client.Tests.Tables;
 using TiKvActors.Persistence.Rows;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -55,6 +56,61 @@ public sealed class BoundedReadTests : TableTestBase
 
                 Assert.Equal(sizes, read);
             }
+        });
+
+    [Fact]
+    public void Only_the_first_batch_get_of_a_snapshot_asks_for_too_much() =>
+        Time.Run(async () =>
+        {
+            var keys = Fill([.. Enumerable.Repeat(100_000, 200)], keysPerRegion: 200);
+            using var snapshot = await Client.SnapshotAsync();
+            var read = (await snapshot.BatchGetFirstAsync(keys, default)).Count;
+
+            while (read < keys.Length)
+            {
+                Cluster.KvRequests.Clear();
+                read += (await snapshot.BatchGetFirstAsync(keys[read..], default)).Count;
+                Assert.Single(Cluster.KvRequests);
+            }
+        });
+
+    [Fact]
+    public void Job_reads_large_values_once_after_its_first_batch() =>
+        Time.Run(async () =>
+        {
+            var table = new TikvTable<Blob, int>("blob", blob => blob.Id);
+            foreach (var id in Enumerable.Range(0, 200))
+                await Client.RunAsync(transaction => table.InsertAsync(transaction, new(id, new string('x', 100_000))));
+            Cluster.SentBytes = 0;
+
+            await new TableJob(Client, "blob", progress: null, default).ForEachBatchAsync(
+                KeyRange.Prefix(new TupleKey("table:blob", "record")),
+                isCurrent: _ => true,
+                (_, _) => Task.FromResult(new TableReport())
+            );
+
+            Assert.InRange(Cluster.SentBytes, 20_000_000, 20_000_000 + 13 * MiB);
+        });
+
+    [Theory]
+    [InlineData(false, "k001")]
+    [InlineData(true, "own099")]
+    public void Scan_with_a_limit_asks_for_more_pairs_only_to_make_up_for_own_deletions(bool isReverse, string first) =>
+        Time.Run(async () =>
+        {
+            var keys = Fill([.. Enumerable.Repeat(10, 50)], keysPerRegion: 50);
+            using var transaction = await Client.BeginAsync();
+            foreach (var i in Enumerable.Range(0, 100))
+                await transaction.PutAsync($"own{i:D3}", "");
+            await transaction.DeleteAsync(isReverse ? "own100" : keys[0]);
+
+            var pair = await transaction.ScanAsync("k", "p", new() { Limit = 1, Reverse = isReverse }).SingleAsync();
+
+            Assert.Equal(first, pair.Key.S());
+            Assert.Equal(
+                [2u],
+                Cluster.KvRequests.Select(sent => sent.Request).OfType<ScanRequest>().Select(r => r.Limit)
+            );
         });
 
     [Fact]
@@ -132,4 +188,6 @@ public sealed class BoundedReadTests : TableTestBase
 
         return [.. keys.Select(key => (TikvBytes)key)];
     }
+
+    private sealed record Blob(int Id, string Text);
 }

@@ -6,10 +6,12 @@ namespace TiKvActors.Client.Transactions;
 
 /// <summary>
 /// One batch get from a snapshot. If its size is limited, each request gets a part of the limit. A store refuses a
-/// response that exceeds its part, and the next round asks for fewer keys.
+/// response that exceeds its part, and the next round asks for fewer keys. The store has read that much in vain, so
+/// the first round goes by the values of the snapshot's last such call.
 /// </summary>
 /// <param name="maxBytes">
-/// The size of the values after which the result ends. It has at least one. Null: it has those of all keys.
+/// The size of the values after which the result ends. It has at least one, and its arrays may be shared. Null: it has
+/// copies of all values.
 /// </param>
 internal sealed class BatchGet(Snapshot snapshot, IReadOnlyList<TikvBytes> keys, int? maxBytes)
 {
@@ -35,7 +37,9 @@ internal sealed class BatchGet(Snapshot snapshot, IReadOnlyList<TikvBytes> keys,
     {
         var unread = TakeCachedValues();
         await snapshot.EnsureTimestampAsync(call).ConfigureAwait(false);
-        var wanted = keys.Count;
+        var wanted = Math.Max(1, (maxBytes / 4 * 3 / Math.Max(1, snapshot.MeanValueBytes)) ?? keys.Count);
+        wanted = Math.Min(wanted, keys.Count);
+        unread.RemoveAll(item => item.Index >= wanted);
         while (unread.Count > 0)
         {
             // The first key alone has no limit, so that every call advances.
@@ -67,9 +71,10 @@ internal sealed class BatchGet(Snapshot snapshot, IReadOnlyList<TikvBytes> keys,
     /// <summary>Ends at the limit too, because TiKV sends all values. The caller can then ask for fewer.</summary>
     private byte[]?[] FirstValues()
     {
-        var count = 0;
-        for (var bytes = 0L; count < keys.Count && _isRead[count] && bytes < maxBytes; count++)
+        var (count, bytes) = (0, 0L);
+        for (; count < keys.Count && _isRead[count] && bytes < maxBytes; count++)
             bytes += _values[count]?.Length ?? 0;
+        snapshot.MeanValueBytes = (int)(bytes / Math.Max(1, count));
         return _values[..count];
     }
 
@@ -130,7 +135,7 @@ internal sealed class BatchGet(Snapshot snapshot, IReadOnlyList<TikvBytes> keys,
 
     private void Take(int index, ByteString? value)
     {
-        _values[index] = value?.ToByteArray();
+        _values[index] = value is null || maxBytes is null ? value?.ToByteArray() : MappedPair.Share(value.Memory);
         _isRead[index] = true;
         Interlocked.Add(ref _bytes, value?.Length ?? 0);
     }

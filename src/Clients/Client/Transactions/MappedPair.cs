@@ -17,7 +17,7 @@ internal readonly record struct MappedPair(Pair Pair, byte[]? Mapped = null)
     public static MappedPair Of(TikvBytes key, ByteString value, ByteString? mapped) =>
         new(new Pair(Share(key.Memory), Share(value.Memory)), mapped is null ? null : Share(mapped.Memory));
 
-    private static byte[] Share(ReadOnlyMemory<byte> bytes) =>
+    public static byte[] Share(ReadOnlyMemory<byte> bytes) =>
         MemoryMarshal.TryGetArray(bytes, out var part) && part.Count == part.Array!.Length
             ? part.Array
             : bytes.ToArray();

@@ -33,6 +33,9 @@ internal sealed class Snapshot(TxnContext context, ulong timestamp, SnapshotOpti
     /// <summary>Answers repeated gets; null if each of them goes to a store.</summary>
     internal ReadCache? Cache { get; set; }
 
+    /// <summary>The mean size of the values in the last batch get that had a limit; 0 before the first.</summary>
+    internal int MeanValueBytes { get; set; }
+
     public TxnContext Context => context;
 
     public ISnapshot AsSnapshot => this;

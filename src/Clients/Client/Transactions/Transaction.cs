@@ -209,7 +209,7 @@ internal sealed class Transaction : ILayeredTransaction
         new ScanOptions { Limit = limit }.Check(range.Start.Span, range.End.Span);
         var (own, progress) = await BeginScanAsync(
                 range,
-                isReverse: false,
+                new ScanOptions(),
                 isAtHead: false,
                 isValidated,
                 cancellationToken
@@ -706,7 +706,7 @@ internal sealed class Transaction : ILayeredTransaction
         }
     }
 
-    /// <summary>Returns the pairs of the snapshot and the transaction's own ones, without a limit.</summary>
+    /// <summary>Returns the pairs of the snapshot and the transaction's own ones. Stop at the limit.</summary>
     private async IAsyncEnumerable<Pair> MergeAsync(
         KeyRange range,
         ScanOptions options,
@@ -716,13 +716,12 @@ internal sealed class Transaction : ILayeredTransaction
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        var (own, progress) = await BeginScanAsync(range, options.Reverse, isAtHead, isValidated, cancellationToken)
+        var (own, progress) = await BeginScanAsync(range, options, isAtHead, isValidated, cancellationToken)
             .ConfigureAwait(false);
-        if (options.Reverse)
-            own.Reverse();
-        // Read more pairs than the limit, because each of the transaction's own keys can replace a pair of the
-        // snapshot.
-        var expected = (int)Math.Min((options.Limit ?? int.MaxValue) + (long)own.Count, int.MaxValue);
+        // Each of the transaction's deletions can hide a pair of the snapshot.
+        var expected = int.CreateSaturating(
+            (options.Limit ?? int.MaxValue) + own.LongCount(mine => mine.Value is null)
+        );
         var unlimited = options with { Limit = null };
         var snapshot = _snapshot.Current.PagesAsync(
             range,
@@ -756,7 +755,7 @@ internal sealed class Transaction : ILayeredTransaction
     /// </returns>
     private async ValueTask<(List<BufferedValue> Own, ScanProgress Progress)> BeginScanAsync(
         KeyRange keys,
-        bool isReverse,
+        ScanOptions options,
         bool isAtHead,
         bool isValidated,
         CancellationToken cancellationToken
@@ -766,7 +765,10 @@ internal sealed class Transaction : ILayeredTransaction
         using var head = isAtHead ? null : await _calls.EnterAsync(cancellationToken).ConfigureAwait(false);
         await BeginReadAsync(range, cancellationToken).ConfigureAwait(false);
         using (_lifetime.EnterIfOpen())
-            return (_writes.KnownValuesIn(range), _snapshot.ReadsOf(isValidated).BeginScan(range, isReverse));
+            return (
+                _writes.KnownValuesIn(range, options),
+                _snapshot.ReadsOf(isValidated).BeginScan(range, options.Reverse)
+            );
     }
 
     private async Task WriteAsync(

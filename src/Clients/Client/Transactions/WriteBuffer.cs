@@ -229,21 +229,34 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         return unlocked;
     }
 
-    /// <summary>Returns the keys in a range, in key order.</summary>
-    public IEnumerable<BufferedKey> KeysIn(ReadRange range)
+    /// <summary>Returns the keys in a range, in the order of a scan.</summary>
+    public IEnumerable<BufferedKey> KeysIn(ReadRange range, bool isReverse = false)
     {
-        if (_keys.Max is not { } last || KeyRanges.Compare(range.Start, last.RequestKey) > 0)
+        if (_keys.Max is not { } last)
             return [];
-        return _keys
-            .GetViewBetween(new BufferedKey(range.Start), last)
-            .TakeWhile(own => !KeyRanges.IsBelow(range.End, own.RequestKey));
+        var upper = KeyRanges.IsBelow(range.End, last.RequestKey) ? new BufferedKey(range.End) : last;
+        if (KeyRanges.Compare(range.Start, upper.RequestKey) > 0)
+            return [];
+        var view = _keys.GetViewBetween(new BufferedKey(range.Start), upper);
+        return (isReverse ? view.Reverse() : view).Where(own => !KeyRanges.IsBelow(range.End, own.RequestKey));
     }
 
     /// <summary>
-    /// Returns the values in a range that the transaction knows without asking a store, in key order.
+    /// Returns what the transaction knows of a range without asking a store, as far as a scan can get in it.
     /// </summary>
-    public List<BufferedValue> KnownValuesIn(ReadRange range) =>
-        [.. KeysIn(range).Where(own => own.IsKnown).Select(own => new BufferedValue(own.RequestKey, own.KnownValue))];
+    public List<BufferedValue> KnownValuesIn(ReadRange range, ScanOptions scan)
+    {
+        var values = new List<BufferedValue>();
+        var left = scan.Limit ?? long.MaxValue;
+        foreach (var own in KeysIn(range, scan.Reverse).Where(own => own.IsKnown))
+        {
+            values.Add(new BufferedValue(own.RequestKey, own.KnownValue));
+            if (own.KnownValue is not null && --left == 0)
+                break;
+        }
+
+        return values;
+    }
 
     public Savepoint SetSavepoint()
     {

@@ -145,7 +145,9 @@ internal sealed class TableJob(
                 return mayContinue;
             AddToReport(done);
             range = ContinuationToken.RestAfter(range, pairs[^1].Key);
-            limit = Math.Min(MaxBatchKeys, 2 * pairs.Count);
+            // The store would read the pairs that don't fit again for the next batch.
+            var isFull = pairs.Count < limit || pairs.Sum(pair => pair.Key.Length + pair.Value.Length) >= MaxBatchBytes;
+            limit = isFull ? pairs.Count : Math.Min(MaxBatchKeys, 2 * pairs.Count);
 
             async Task RunBatchAsync(ITransaction transaction)
             {
