@@ -23,6 +23,45 @@ public sealed class TableWriteTests : TableTestBase
                 Client.RunAsync(t => _blog.Posts.ReplaceAsync(t, edited, seen));
         });
 
+    [Theory]
+    [InlineData(false, true)]
+    [InlineData(false, false)]
+    [InlineData(true, true)]
+    public void Lone_transaction_fails_exactly_if_it_takes_an_occupied_value(bool isPessimistic, bool storesCheck) =>
+        Time.Run(async () =>
+        {
+            Cluster.ChecksConditions = storesCheck;
+            var random = new Random(1);
+            var slugs = new string?[4];
+            for (var round = 0; round < 200; round++)
+            {
+                using var transaction = await Client.BeginAsync(new() { Pessimistic = isPessimistic });
+                var next = slugs.ToArray();
+                var isDuplicate = false;
+                var error = await Record.ExceptionAsync(async () =>
+                {
+                    for (var writes = random.Next(1, 5); writes > 0; writes--)
+                    {
+                        var (id, slug) = (random.Next(4), random.Next(4) == 0 ? null : $"s{random.Next(6)}");
+                        isDuplicate |= slug is not null && slug != next[id] && next.Contains(slug);
+                        next[id] = slug;
+                        await (
+                            slug is null
+                                ? _blog.Posts.DeleteAsync(transaction, (0, id))
+                                : _blog.Posts.PutAsync(transaction, new Post(id, slug))
+                        );
+                    }
+
+                    await transaction.CommitAsync();
+                });
+
+                Assert.Equal(isDuplicate ? typeof(DuplicateValueException) : null, error?.GetType());
+                slugs = isDuplicate ? slugs : next;
+                var indexed = await _blog.BySlug.ScanAsync(Client).Select(post => post.Slug).ToListAsync();
+                Assert.Equal(slugs.OfType<string>().Order(), indexed);
+            }
+        });
+
     [Fact]
     public void Batch_sends_the_requests_of_a_single_write() =>
         Time.Run(async () =>

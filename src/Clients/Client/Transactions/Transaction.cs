@@ -533,13 +533,25 @@ internal sealed class Transaction : ILayeredTransaction
             await _locks
                 .LockAsync(requested.ConvertAll(write => write.Key), LockPurpose.Write, wait: null, cancellationToken)
                 .ConfigureAwait(false);
-        RequestWrite? refused;
+        RequestWrite refused;
+        bool isInserted;
         using (_lifetime.EnterIfOpen())
-            refused = _writes.WriteAll(requested);
-        if (refused is { } write)
-            throw write.Condition is { } condition
-                ? await condition.ExplainAsync(cancellationToken).ConfigureAwait(false)
-                : KeyErrorConverter.Exists(write.Key, _context.Keys);
+        {
+            if (_writes.WriteAll(requested) is not { } write)
+                return;
+            refused = write;
+            isInserted = !_isPessimistic && _writes.Find(write.Key) is { Op: Op.Insert or Op.CheckNotExists };
+        }
+
+        if (refused.Condition is { } condition)
+        {
+            // If the transaction's own insertion hides the expected value, no retry can help.
+            var error = await condition.ExplainAsync(cancellationToken).ConfigureAwait(false);
+            if (!isInserted || error is not TxnRetryableException)
+                throw error;
+        }
+
+        throw KeyErrorConverter.Exists(refused.Key, _context.Keys);
     }
 
     private RequestWrite ToRequest(KeyWrite write) =>
