@@ -20,13 +20,6 @@ public sealed class RandomTableTests
     public void Queries_equal_scans_while_indexes_come_and_go(int firstSeed)
     {
         var isReplay = int.TryParse(Environment.GetEnvironmentVariable("TKV_SEED"), out var only);
-        var outcomes = new HashSet<string>();
-        foreach (var seed in isReplay ? [only] : Enumerable.Range(firstSeed, SeedsPerTest))
-        {
-            var failure = Record.Exception(new TableRun(seed, outcomes).Run);
-            Assert.True(failure is null, $"TKV_SEED={seed}: {failure}");
-        }
-
         // A client that refused everything would break no promise.
         HashSet<string> expected =
         [
@@ -44,7 +37,17 @@ public sealed class RandomTableTests
             nameof(IndexNotReadyException),
             nameof(IndexBuildException),
         ];
-        Assert.Superset(isReplay ? [] : expected, outcomes);
+        var outcomes = new HashSet<string>();
+        foreach (var seed in isReplay ? [only] : Enumerable.Range(firstSeed, 3 * SeedsPerTest))
+        {
+            var failure = Record.Exception(new TableRun(seed, outcomes).Run);
+            Assert.True(failure is null, $"TKV_SEED={seed}: {failure}");
+            // The rarest outcome may need further seeds.
+            if (isReplay || (seed + 1 >= firstSeed + SeedsPerTest && outcomes.IsSupersetOf(expected)))
+                return;
+        }
+
+        Assert.Empty(expected.Except(outcomes));
     }
 
     /// <summary>One program's declarations of the indexes whose functions change.</summary>
