@@ -80,7 +80,7 @@ public sealed class ReleasedLayoutTests(SharedCluster shared)
         var table = $"table:queue:{queue.Name}";
         var stored = await transactions.GetStringAsync(new TupleKey(table, "record", "a"));
         Assert.Equal(Json.Replace(" ", ""), stored);
-        var entry = new TupleKey(table, "by:state", 1, job.LeaseEnd!.Value, 15, new TupleKey("a"));
+        var entry = new TupleKey(table, "by:state", 1, job.HeldUntil!.Value, 15, new TupleKey("a"));
         Assert.NotNull(await transactions.GetAsync(entry));
         Assert.Equal(["Waiting", "Running", "Dead", "Blocked"], Enum.GetNames<JobState>());
     }

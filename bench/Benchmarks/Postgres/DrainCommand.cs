@@ -16,17 +16,18 @@ internal static class DrainCommand
     public static Command Create()
     {
         var jobs = NumberOptions.Option("--jobs", "Jobs that wait at the start", 1_000_000, 1000, 100_000_000);
-        var slots = NumberOptions.Option("--slots", "Jobs that run at once", 32, 1, PostgresServers.MaxCallers);
+        var slots = NumberOptions.Option("--slots", "Jobs that run at once", 32, 1, 100_000);
         var workers = NumberOptions.Option("--workers", "Our workers, which share the slots", 1, 1, 100);
         var rounds = NumberOptions.Option("--rounds", "Number of turns that each database gets", 3, 1, 99);
         var cluster = new Option<bool>("--cluster") { Description = "Three nodes, and a PostgreSQL with two standbys" };
         var alone = new Option<bool>("--no-postgres") { Description = "Measure only this build" };
         var command = new Command(
             "drain",
-            """
+            $"""
             Compare how fast a queue is emptied with PostgreSQL's SKIP LOCKED
 
             Each turn fills a new database with jobs whose work takes no time, and then starts the workers.
+            With more than {PostgresServers.MaxCallers} slots, PostgreSQL claims and completes its jobs in batches.
 
             Example: ./tkv measure drain --jobs 200000
             """
@@ -115,6 +116,12 @@ internal static class DrainCommand
         await new PostgresDatabase(pool).AnalyzeAsync(cancellation);
 
         var progress = new Progress(load.Jobs);
+        if (load.Slots > PostgresServers.MaxCallers)
+        {
+            await jobs.DrainInBatchesAsync(load.Slots, progress.Count, cancellation);
+            return progress;
+        }
+
         var options = new ParallelOptions { MaxDegreeOfParallelism = load.Slots, CancellationToken = cancellation };
         await Parallel.ForAsync(0, load.Jobs, options, async (_, token) =>
         {

@@ -16,6 +16,12 @@ internal sealed class SqlJobs(NpgsqlDataSource pool) : IJobs
         RETURNING json
         """;
 
+    /// <summary>A claim of a batch postpones its jobs, which is their lease.</summary>
+    private const string ClaimBatch = """
+        WITH claimed AS (SELECT id FROM jobs WHERE due <= now() ORDER BY due LIMIT $1 FOR UPDATE SKIP LOCKED)
+        UPDATE jobs SET due = now() + interval '30 s' FROM claimed WHERE jobs.id = claimed.id RETURNING jobs.id, json
+        """;
+
     public async Task CreateAsync(CancellationToken cancellation)
     {
         await using var command = pool.CreateCommand(Schema);
@@ -48,5 +54,38 @@ internal sealed class SqlJobs(NpgsqlDataSource pool) : IJobs
         var json = (string?)await command.ExecuteScalarAsync(cancellation);
         _ = JsonSerializer.Deserialize<Mail>(json ?? throw new InvalidOperationException("the queue is empty"));
         await transaction.CommitAsync(cancellation);
+    }
+
+    /// <summary>Empties the queue as our worker does: it claims a batch while it completes the one before.</summary>
+    public async Task DrainInBatchesAsync(int slots, Action handle, CancellationToken cancellation)
+    {
+        var completing = Task.CompletedTask;
+        while (true)
+        {
+            var ids = new List<long>();
+            await using (var claim = pool.CreateCommand(ClaimBatch))
+            {
+                claim.Parameters.Add(new NpgsqlParameter<int> { TypedValue = slots });
+                await using var rows = await claim.ExecuteReaderAsync(cancellation);
+                while (await rows.ReadAsync(cancellation))
+                {
+                    ids.Add(rows.GetInt64(0));
+                    _ = JsonSerializer.Deserialize<Mail>(rows.GetString(1));
+                    handle();
+                }
+            }
+
+            await completing;
+            if (ids.Count == 0)
+                return;
+            completing = DeleteAsync(ids, cancellation);
+        }
+    }
+
+    private async Task DeleteAsync(List<long> ids, CancellationToken cancellation)
+    {
+        await using var command = pool.CreateCommand("DELETE FROM jobs WHERE id = ANY($1)");
+        command.Parameters.Add(new NpgsqlParameter<List<long>> { TypedValue = ids });
+        await command.ExecuteNonQueryAsync(cancellation);
     }
 }

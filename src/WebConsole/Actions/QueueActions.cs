@@ -25,7 +25,10 @@ internal static class QueueActions
         var control = await ControlAsync(consoleRequest, queue);
         return new ConsoleAction(
             $"Retry {(id is null ? "all dead letters" : "a dead letter")} of {queue}",
-            [$"{(id is null ? "Each one" : $"Job {StoredTable.Escape(id)}")} is due at once, with all its attempts."],
+            [
+                $"{(id is null ? "Each one" : $"Job {StoredTable.Escape(id)}")} is due at once, with all its attempts, "
+                    + "unless another job waits under its id.",
+            ],
             async () =>
             {
                 var count = await control.RetryAsync(id);
@@ -48,7 +51,12 @@ internal static class QueueActions
         var control = await ControlAsync(consoleRequest, queue);
         return new ConsoleAction(
             $"Discard {(id is null ? "all dead letters" : "a job")} of {queue}",
-            [$"{(id is null ? "Each one" : $"Job {StoredTable.Escape(id)}")} is deleted, and never runs again."],
+            [
+                $"{(id is null ? "Each one" : $"Job {StoredTable.Escape(id)}")} is deleted, and never runs again."
+                    + (
+                        state == JobState.Dead ? "" : $" If its id has two jobs, only the {Format.Words(state)} one is."
+                    ),
+            ],
             async () =>
             {
                 var count = await control.DiscardAsync(id, state);

@@ -30,7 +30,6 @@ public sealed class JobClassTests : TableTestBase
             Assert.True(Time.GetElapsedTime(start) < TimeSpan.FromSeconds(1));
             var failure = await Assert.ThrowsAsync<InvalidDataException>(() => ClaimAsync(_first));
             Assert.Contains("'copy'", failure.Message);
-            Assert.StartsWith("""{"format":1,""", await Client.GetStringAsync(new TupleKey("table:queue:mail")));
         });
 
     [Fact]
@@ -80,7 +79,7 @@ public sealed class JobClassTests : TableTestBase
         where T : notnull
     {
         var claiming = new TiKvActors.Client.Queues.JobClaim(queue.Store.Table, TimeSpan.FromMinutes(1), default);
-        return (await claiming.RunAsync(Client, limit: 10)).Jobs.ConvertAll(job => queue.Read(job, Client.Serializer));
+        return (await claiming.RunAsync(Client, () => 10)).Jobs.ConvertAll(job => queue.Read(job, Client.Serializer));
     }
 
     private sealed record Mail(string To);

@@ -68,7 +68,7 @@ public sealed class QueueTests : TableTestBase
         Time.Run(async () =>
         {
             foreach (var _ in Enumerable.Range(0, 5))
-                await Client.RunAsync(transaction => _queue.EnqueueAsync(transaction, new(new string('x', 600_000))));
+                await Client.RunAsync(transaction => _queue.EnqueueAsync(transaction, new(new string('x', 400_000))));
             var jobs = await ClaimAsync();
             Assert.Equal(2, jobs.Count);
             var requests = await RequestsOfAsync(transaction =>
@@ -81,11 +81,10 @@ public sealed class QueueTests : TableTestBase
     public void Largest_claim_in_one_region_commits_in_one_phase() =>
         Time.Run(async () =>
         {
-            foreach (var _ in Enumerable.Range(0, QueueTable.MaxBatchJobs))
-                await EnqueueAsync($"{Guid.NewGuid():N}");
+            await EnqueueAllAsync(QueueTable.MaxBatchJobs + 1, options: null);
             Cluster.KvRequests.Clear();
 
-            Assert.Equal(QueueTable.MaxBatchJobs, (await ClaimAsync()).Count);
+            Assert.Equal(QueueTable.MaxBatchJobs, (await ClaimAsync(Client, limit: 2000)).Jobs.Count);
 
             var prewrites = Cluster.KvRequests.Select(sent => sent.Request).OfType<PrewriteRequest>();
             Assert.True(Assert.Single(prewrites).TryOnePc);
@@ -145,7 +144,7 @@ public sealed class QueueTests : TableTestBase
         });
 
     [Fact]
-    public void Completion_can_reschedule_its_own_job_without_raising_the_format() =>
+    public void Completion_can_reschedule_its_own_job() =>
         Time.Run(async () =>
         {
             await EnqueueAsync("a");
@@ -158,9 +157,6 @@ public sealed class QueueTests : TableTestBase
 
             var again = Assert.Single(await ClaimAsync());
             Assert.NotEqual(job.IdempotencyKey, again.IdempotencyKey);
-            Assert.StartsWith("""{"format":1,""", await Client.GetStringAsync(new TupleKey("table:queue:mail")));
-            await EnqueueAsync("a");
-            Assert.StartsWith("""{"format":2,""", await Client.GetStringAsync(new TupleKey("table:queue:mail")));
         });
 
     [Fact]
@@ -185,38 +181,166 @@ public sealed class QueueTests : TableTestBase
             foreach (var id in ids)
             {
                 await Client.RunAsync(t => _queue.EnqueueAsync(t, new(id), new() { Id = id, Sequence = "s" }));
-                var claim = Assert.Single(await ClaimAsync()).Claim;
-                await _queue.Store.ApplyAsync(
-                    Client,
-                    id,
-                    now => new JobEvent.Fail(claim, "", now, IsLast: true),
-                    default
-                );
+                var job = Assert.Single(await ClaimAsync());
+                await _queue.Store.EndAsync(Client, job, now => new JobEvent.Fail(job.Claim, "", now, true), default);
             }
 
             Assert.Equal(3, await _queue.RetryDeadLettersAsync(Client));
 
-            foreach (var id in ids)
+            Assert.Equal(ids, (await _queue.DrainAsync(Client)).Select(job => job.Id));
+        });
+
+    [Fact]
+    public void Retry_counts_only_that_dead_letter_of_an_id_which_gets_it_back() =>
+        Time.Run(async () =>
+        {
+            foreach (var _ in Enumerable.Range(0, 3))
             {
+                await EnqueueAsync("a");
+                Time.Pass(TimeSpan.FromSeconds(1));
                 var job = Assert.Single(await ClaimAsync());
-                Assert.Equal(id, job.Id);
-                Assert.True(await CompleteAsync(job));
+                await _queue.Store.EndAsync(Client, job, now => new JobEvent.Fail(job.Claim, "", now, true), default);
+            }
+
+            Assert.Equal(1, await _queue.RetryDeadLettersAsync(Client));
+            Assert.Equal(2, (await _queue.GetStatusAsync(Client)).DeadLetters);
+        });
+
+    [Theory]
+    [InlineData("a", null, false)]
+    [InlineData("a", null, true)]
+    [InlineData("b", "s", false)]
+    [InlineData("b", "s", true)]
+    public void Keys_of_a_cancelled_job_are_held_until_its_attempt_or_its_renewed_lease_ends(
+        string nextId,
+        string? sequence,
+        bool attemptEnds
+    ) =>
+        Time.Run(async () =>
+        {
+            await EnqueueAllAsync(1, new() { Id = "a", Sequence = sequence });
+            var cancelled = Assert.Single(await ClaimAsync());
+            Assert.True(await _queue.Store.Leases.RenewAsync(Client, cancelled, 2 * _lease, default));
+
+            await Client.RunAsync(t => _queue.CancelAsync(t, "a"));
+            await EnqueueAllAsync(1, new() { Id = nextId, Sequence = sequence });
+
+            Time.Pass(1.5 * _lease);
+            Assert.Empty(await ClaimAsync());
+            if (attemptEnds)
+                await _queue.Store.EndAsync(Client, cancelled, _ => new JobEvent.Complete(cancelled.Claim), default);
+            else
+                Time.Pass(_lease);
+            Assert.Equal(nextId, Assert.Single(await ClaimAsync()).Id);
+        });
+
+    [Theory]
+    [InlineData(JobState.Running, JobState.Waiting)]
+    [InlineData(JobState.Blocked, JobState.Running)]
+    public void Discarding_one_job_of_an_id_leaves_the_other(JobState discarded, JobState remaining) =>
+        Time.Run(async () =>
+        {
+            await EnqueueAsync("a");
+            await ClaimAsync();
+            await EnqueueAsync("a");
+
+            Assert.Equal(1, await new QueueControl(_queue.Store, Client, default).DiscardAsync("a", discarded));
+
+            var job = await _queue.GetAsync(Client, "a");
+            Assert.Equal((remaining, null), (job?.State, job?.Next));
+            Assert.Empty(await ClaimAsync());
+        });
+
+    [Fact]
+    public void Backlog_of_a_sequence_adds_no_request_to_the_claim_of_another() =>
+        Time.Run(async () =>
+        {
+            var alone = await CountRequestsOfClaimAsync("first");
+            foreach (var _ in Enumerable.Range(0, 5))
+                await EnqueueAllAsync(100, new() { Sequence = "busy" });
+            var head = Assert.Single((await ClaimAsync(Client, limit: 1)).Jobs);
+            await _queue.Store.EndAsync(
+                Client,
+                head,
+                now => new JobEvent.HandBack(head.Claim, now.AddDays(1)),
+                default
+            );
+
+            Assert.Equal(alone, await CountRequestsOfClaimAsync("second"));
+
+            async Task<int> CountRequestsOfClaimAsync(string tenant)
+            {
+                await EnqueueAllAsync(1, new() { Sequence = tenant });
+                Cluster.KvRequests.Clear();
+                Assert.Equal(tenant, Assert.Single((await ClaimAsync(Client, limit: 1)).Jobs).Sequence);
+                return Cluster.KvRequests.Count;
             }
         });
 
     [Fact]
-    public void Sequence_waits_for_the_lease_of_a_running_job_that_is_cancelled() =>
+    public void Job_whose_sequence_has_ended_during_its_transaction_starts_after_its_notice() =>
         Time.Run(async () =>
         {
-            foreach (var id in new[] { "a", "b" })
-                await Client.RunAsync(t => _queue.EnqueueAsync(t, new(id), new() { Id = id, Sequence = "s" }));
+            await EnqueueAllAsync(1, new() { Sequence = "s" });
+            var first = Assert.Single(await ClaimAsync());
+            using var late = await Client.BeginAsync();
+            await _queue.EnqueueAsync(late, new("late"), new() { Sequence = "s" });
+            Assert.True(await CompleteAsync(first));
+            await late.CommitAsync();
+
+            Assert.True(await _queue.Store.Keys.AdmitArrivalsAsync(Client, default));
+
             Assert.Single(await ClaimAsync());
+        });
 
-            await Client.RunAsync(t => _queue.CancelAsync(t, "a"));
+    [Fact]
+    public void Concurrent_calls_of_one_transaction_enqueue_an_id_once() =>
+        Time.Run(async () =>
+        {
+            var results = await Client.RunAsync(t =>
+                Task.WhenAll(
+                    Enumerable.Range(1, 3).Select(n => _queue.EnqueueAsync(t, new($"{n}"), new() { Id = "a" }))
+                )
+            );
 
-            Assert.Empty(await ClaimAsync());
-            Time.Pass(_lease + TimeSpan.FromSeconds(1));
-            Assert.Equal("b", Assert.Single(await ClaimAsync()).Id);
+            Assert.Single(results, isNew => isNew);
+            Assert.Equal(1, (await _queue.GetStatusAsync(Client)).Backlog);
+        });
+
+    [Fact]
+    public void Renewal_writes_no_job_and_keeps_it_running() =>
+        Time.Run(async () =>
+        {
+            await Client.RunAsync(transaction => _queue.EnqueueAsync(transaction, new(new string('x', 100_000))));
+            var job = Assert.Single(await ClaimAsync());
+            Cluster.KvRequests.Clear();
+
+            Assert.True(await _queue.Store.Leases.RenewAsync(Client, job, 3 * _lease, default));
+
+            var prewrite = Assert.Single(Cluster.KvRequests.Select(sent => sent.Request).OfType<PrewriteRequest>());
+            Assert.InRange(prewrite.CalculateSize(), 1, 500);
+            Time.Pass(2 * _lease);
+            Assert.Equal(0, await ExpireAsync());
+            var status = await _queue.GetStatusAsync(Client);
+            Assert.Equal((0, 1), (status.Backlog, status.Running));
+            Assert.Equal(60, status.OldestRunning!.Value.TotalSeconds, tolerance: 1);
+        });
+
+    [Fact]
+    public void Sweep_keeps_only_the_intervals_that_have_not_ended() =>
+        Time.Run(async () =>
+        {
+            foreach (var hours in new[] { 1, 3 })
+            {
+                await EnqueueAllAsync(1, new() { Sequence = $"{hours}", Interval = TimeSpan.FromHours(hours) });
+                Assert.True(await CompleteAsync(Assert.Single(await ClaimAsync())));
+            }
+
+            Time.Pass(TimeSpan.FromHours(2));
+            await new QueueSweeper(_queue.Store.Table, Client).RunAsync(default);
+
+            var left = Assert.Single(await Client.ScanPrefixAsync(_queue.Store.Table.Holds).ToListAsync());
+            Assert.Equal(_queue.Store.Table.Holds.Append("3"), TupleKey.FromBytes(left.Key));
         });
 
     [Theory]
@@ -262,10 +386,12 @@ public sealed class QueueTests : TableTestBase
                 for (var attempt = 1; attempt <= 3; attempt++)
                 {
                     Time.Pass(TimeSpan.FromHours(1));
-                    List<JobRecord> jobs = [.. await ClaimAsync(), .. await ClaimAsync(), .. await ClaimAsync()];
-                    Assert.Equal(100, jobs.Count(job => job.Attempts == attempt));
+                    Assert.Equal(100, (await ClaimAsync()).Count(job => job.Attempts == attempt));
                     Time.Pass(2 * _lease);
-                    Assert.Equal(100, (await _queue.GetStatusAsync(Client)).Backlog);
+                    var status = await _queue.GetStatusAsync(Client);
+                    Assert.Equal((100, 0), (status.Backlog, status.Running));
+                    var listed = await _queue.ScanAsync(Client, JobState.Running).CountAsync();
+                    Assert.Equal((0, listed), (status.AsListed().Backlog, status.AsListed().Running));
                     Assert.Equal(100, await ExpireAsync());
                 }
             }
@@ -281,17 +407,17 @@ public sealed class QueueTests : TableTestBase
             {
                 Assert.Equal(expected, (await ClaimAsync()).Count);
                 Time.Pass(2 * _lease);
-                await _queue.Store.ChangeOverdueAsync(Client, JobState.Running, Die, default);
+                await _queue.Store.RescueAsync(Client, Die, default).CountAsync();
             }
 
             await EnqueueAsync("new");
             var beside = await new JobClaim(_queue.Store.Table, _lease, default) { HasSuspect = true }.RunAsync(
                 Client,
-                9
+                () => 9
             );
             Assert.Equal("new", Assert.Single(beside.Jobs).Id);
 
-            static JobEvent Die(JobRecord job, ulong now) =>
+            static JobEvent.Fail Die(JobRecord job, ulong now) =>
                 new JobEvent.Fail(job.Claim, JobRecord.LeaseEnded, TimestampLayout.TimeOf(now), IsLast: false);
         });
 
@@ -343,6 +469,7 @@ public sealed class QueueTests : TableTestBase
             await RefusesAsync(new(new string('x', 1 << 20)), null);
             await RefusesAsync(new("a"), new() { Id = "" });
             await RefusesAsync(new("a"), new() { Replace = true });
+            await RefusesAsync(new("a"), new() { Sequence = JobKey.OfSeries("nightly").Text });
             await RefusesAsync(new("a"), new() { Interval = _lease });
             await RefusesAsync(new("a"), new() { Sequence = "s", Interval = -_lease });
             await RefusesAsync(new("a"), new() { Delay = _lease, At = DateTimeOffset.MaxValue });
@@ -354,23 +481,31 @@ public sealed class QueueTests : TableTestBase
     private Task<bool> EnqueueAsync(string id, TimeSpan? delay = null) =>
         Client.RunAsync(transaction => _queue.EnqueueAsync(transaction, new(id), new() { Id = id, Delay = delay }));
 
+    private Task EnqueueAllAsync(int count, JobOptions? options) =>
+        Client.RunAsync(async transaction =>
+        {
+            foreach (var number in Enumerable.Range(0, count))
+                await _queue.EnqueueAsync(transaction, new($"{number}"), options);
+        });
+
     private async Task<List<JobRecord>> ClaimAsync() => (await ClaimAsync(Client)).Jobs;
 
     private Task<ClaimResult> ClaimAsync(ITransactionClient client, int limit = 100) =>
-        new JobClaim(_queue.Store.Table, _lease, default).RunAsync(client, limit);
+        new JobClaim(_queue.Store.Table, _lease, default).RunAsync(client, () => limit);
 
     private Task<bool> CompleteAsync(JobRecord job) =>
         Client.RunAsync(transaction =>
             _queue.Store.ApplyAsync(transaction, job.Id, new JobEvent.Complete(job.Claim), default)
         );
 
-    private Task<long> ExpireAsync() =>
-        _queue.Store.ChangeOverdueAsync(
-            Client,
-            JobState.Running,
-            (job, now) => new JobEvent.Fail(job.Claim, "died", TimestampLayout.TimeOf(now), IsLast: job.Attempts == 3),
-            default
-        );
+    private ValueTask<int> ExpireAsync() =>
+        _queue
+            .Store.RescueAsync(
+                Client,
+                (job, now) => new(job.Claim, "died", TimestampLayout.TimeOf(now), IsLast: job.Attempts == 3),
+                default
+            )
+            .CountAsync();
 
     private sealed record Mail(string To);
 }

@@ -5,8 +5,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Client.Tests.Queues;
 
 /// <summary>
-/// Producers and workers use one queue at random, over a network with delays. Afterwards every committed version of
-/// the table is read, and the history of each job is checked.
+/// Producers and workers use one queue at random, over a network with delays. In the model, a job has keys, which no
+/// two handlers hold at once. Afterwards every committed version of the table is read, and each job's history checked.
 /// </summary>
 public sealed class RandomQueueTests
 {
@@ -17,7 +17,7 @@ public sealed class RandomQueueTests
 
     [Theory]
     [MemberData(nameof(FirstSeeds))]
-    public void Each_job_ends_once_and_sequences_keep_their_order(int firstSeed)
+    public void Each_job_ends_once_and_no_two_handlers_hold_a_key(int firstSeed)
     {
         var isReplay = int.TryParse(Environment.GetEnvironmentVariable("TKV_SEED"), out var only);
         var outcomes = new HashSet<string>();
@@ -27,11 +27,31 @@ public sealed class RandomQueueTests
             Assert.True(failure is null, $"TKV_SEED={seed}: {failure}");
         }
 
-        HashSet<string> expected = ["completed", "replaced", "cancelled", "dead", "blocked", "successor", "lost"];
+        HashSet<string> expected =
+        [
+            "completed",
+            "replaced",
+            "cancelled",
+            "discarded",
+            "dead",
+            "blocked",
+            "successor",
+            "lost",
+            "namesakes",
+        ];
         Assert.Superset(isReplay ? [] : expected, outcomes);
     }
 
-    private sealed record Work(int Number);
+    /// <param name="Keys">Each has its kind, a colon and its name.</param>
+    private sealed record Work(int Number, string[] Keys);
+
+    /// <summary>A handler that runs. It counts as stopped at the end of its lease.</summary>
+    private sealed class Handler(Work work, DateTimeOffset leaseEnd)
+    {
+        public Work Work => work;
+
+        public DateTimeOffset LeaseEnd { get; set; } = leaseEnd;
+    }
 
     /// <summary>A committed enqueue or cancellation.</summary>
     /// <param name="Began">A timestamp from before its transaction.</param>
@@ -45,7 +65,9 @@ public sealed class RandomQueueTests
         private readonly TikvQueue<Work> _queue = new("work");
         private readonly List<Call> _enqueued = [];
         private readonly List<Call> _cancelled = [];
-        private readonly Dictionary<int, ulong> _completed = [];
+        private readonly HashSet<(string Id, JobState State, ulong Committed)> _discarded = [];
+        private readonly List<Handler> _handlers = [];
+        private readonly Dictionary<int, ulong?> _completed = [];
         private readonly HashSet<string> _outcomes;
         private readonly Random _random;
         private readonly FakeCluster _cluster;
@@ -73,14 +95,27 @@ public sealed class RandomQueueTests
                 await Task.WhenAll([
                     .. Enumerable.Range(0, 3).Select(_ => RepeatAsync(600, ProduceAsync)),
                     .. Enumerable.Range(0, 4).Select(_ => RepeatAsync(200, WorkAsync)),
-                    RepeatAsync(2000, RecoverAsync),
+                    RepeatAsync(2000, RescueAsync),
+                    RepeatAsync(2000, SweepAsync),
+                    RepeatAsync(1000, DiscardAsync),
+                    .. Enumerable.Range(0, 2).Select(_ => RepeatAsync(3000, AdmitAsync)),
                     RepeatAsync(6000, own => OneIn(3) ? _queue.PauseAsync(own) : _queue.ResumeAsync(own)),
                 ]);
                 await DrainAsync(client);
                 await CheckHistoryAsync(client);
+                await _queue.DiscardDeadLettersAsync(client);
+                await Task.Delay(_lease, _time);
+                await SweepAsync(client);
+                var left = await client.ScanAsync(KeyRange.All).ToListAsync();
+                Assert.Equal([new TupleKey("table:queue:work")], left.Select(pair => TupleKey.FromBytes(pair.Key)));
             });
 
-        private static int NumberOf(JobRecord job) => JsonTikvSerializer.Default.Deserialize<Work>(job.Value)!.Number;
+        private static Work WorkOf(JobRecord job) => JsonTikvSerializer.Default.Deserialize<Work>(job.Value)!;
+
+        private static int NumberOf(JobRecord job) => WorkOf(job).Number;
+
+        private static DateTimeOffset NowOf(ITransactionClient client) =>
+            TimestampLayout.TimeOf(ReaderHandle.Open(client).Context.HighestTimestamp);
 
         private bool OneIn(int times) => _random.Next(times) == 0;
 
@@ -107,15 +142,14 @@ public sealed class RandomQueueTests
         private async Task ProduceAsync(ITransactionClient client)
         {
             var number = ++_count;
-            var id = OneIn(2) ? $"id{_random.Next(3)}" : null;
-            var options = new JobOptions
-            {
-                Id = id ?? $"own{number}",
-                Replace = id is not null && OneIn(2),
-                Sequence = OneIn(3) ? null : $"s{_random.Next(2)}",
-                Delay = OneIn(6) ? TimeSpan.FromSeconds(2) : null,
-            };
-            var cancels = id is not null && OneIn(5);
+            var options = AnyJobOptions(number);
+            string?[] keys =
+            [
+                $"id:{options.Id}",
+                options.Sequence is null ? null : $"sequence:{options.Sequence}",
+                options.Series is null ? null : $"series:{options.Series}",
+            ];
+            var cancels = options.Id != $"own{number}" && OneIn(5);
             using var before = await client.SnapshotAsync();
             var (last, hasEffect) = await client.RunAsync(CallAsync, AnyOptions());
             if (hasEffect)
@@ -127,80 +161,132 @@ public sealed class RandomQueueTests
             {
                 var result = await (
                     cancels
-                        ? _queue.CancelAsync(transaction, id!)
-                        : _queue.EnqueueAsync(transaction, new(number), options)
+                        ? _queue.CancelAsync(transaction, options.Id!)
+                        : _queue.EnqueueAsync(transaction, new(number, [.. keys.OfType<string>()]), options)
                 );
                 await _network.PauseAsync(OneIn(10) ? 2500 : 20);
                 return (transaction, result);
             }
         }
 
+        /// <summary>Discards a running or a blocked job, if possible of an id that has two.</summary>
+        private async Task DiscardAsync(ITransactionClient client)
+        {
+            var running = await _queue.ScanAsync(client, JobState.Running).ToListAsync();
+            var id = running.Find(job => job.Next is not null)?.Id ?? $"{_random.Next(3)}";
+            var discard = new JobEvent.Discard(OneIn(2) ? JobState.Running : JobState.Blocked);
+            var (last, hasEffect) = await client.RunAsync(async t =>
+                (t, await Store.ApplyAsync(t, id, discard, default))
+            );
+            if (hasEffect)
+                _discarded.Add((id, discard.State, last.CommitTimestamp!.Value));
+        }
+
+        /// <summary>Ids, sequences and series have the same names.</summary>
+        private JobOptions AnyJobOptions(int number)
+        {
+            var id = OneIn(2) ? $"{_random.Next(3)}" : null;
+            var sequence = OneIn(2) ? null : $"{_random.Next(2)}";
+            return new JobOptions
+            {
+                Id = id ?? $"own{number}",
+                Replace = id is not null && OneIn(2),
+                Sequence = sequence,
+                Series = sequence is null && OneIn(2) ? "0" : null,
+                Interval = TimeSpan.FromMilliseconds(sequence is not null && OneIn(4) ? 500 : 0),
+                Delay = OneIn(6) ? TimeSpan.FromSeconds(2) : null,
+            };
+        }
+
         private async Task WorkAsync(ITransactionClient client)
         {
-            var claim = await new JobClaim(Store.Table, _lease, default).RunAsync(client, 1 + _random.Next(3));
+            var claiming = new JobClaim(Store.Table, _lease, default) { IsOptimistic = OneIn(2) };
+            var claim = await claiming.RunAsync(client, () => 1 + _random.Next(3));
             await Task.WhenAll(claim.Jobs.Select(AttemptAsync));
 
             async Task AttemptAsync(JobRecord job)
             {
-                await _network.PauseAsync(OneIn(15) ? 8000 : 400);
+                await HandleAsync(client, job);
                 var ending = _random.Next(12) switch
                 {
                     0 when OneIn(2) => Task.FromResult(true), // Its process dies.
-                    1 => Store.ApplyAsync(
+                    1 => Store.EndAsync(
                         client,
-                        job.Id,
+                        job,
                         now => new JobEvent.HandBack(job.Claim, now.AddSeconds(1)),
                         default
                     ),
-                    2 or 3 => Store.ApplyAsync(
-                        client,
-                        job.Id,
-                        now => new JobEvent.Fail(job.Claim, "failed", now, OneIn(2)),
-                        default
-                    ),
+                    2 or 3 => FailAsync(job),
                     _ => CompleteAsync(client, job),
                 };
-                if (!await ending)
-                    _outcomes.Add("lost");
+                if (await ending)
+                    return;
+                _outcomes.Add("lost");
+                Assert.False(await FailAsync(job));
+            }
+
+            Task<bool> FailAsync(JobRecord job) =>
+                Store.EndAsync(client, job, now => new JobEvent.Fail(job.Claim, "failed", now, OneIn(2)), default);
+        }
+
+        private async Task HandleAsync(ITransactionClient client, JobRecord job)
+        {
+            var handler = new Handler(WorkOf(job), job.HeldUntil!.Value);
+            var now = NowOf(client);
+            var held = _handlers.Where(other => other.LeaseEnd > now).SelectMany(other => other.Work.Keys).ToList();
+            if (handler.LeaseEnd > now)
+                Assert.Empty(held.Intersect(handler.Work.Keys));
+            if (held.Exists(key => handler.Work.Keys.Any(own => own.Split(':')[1] == key.Split(':')[1])))
+                _outcomes.Add("namesakes");
+            _handlers.Add(handler);
+            try
+            {
+                await _network.PauseAsync(OneIn(15) ? 8000 : 800);
+                var renewedAt = NowOf(client);
+                if (!OneIn(6) || !await Store.Leases.RenewAsync(client, job, _lease, default))
+                    return;
+                // A worker gives up a job whose renewal has come too late.
+                if (NowOf(client) < handler.LeaseEnd)
+                    handler.LeaseEnd = renewedAt + _lease;
+                await _network.PauseAsync(5000);
+            }
+            finally
+            {
+                _handlers.Remove(handler);
             }
         }
 
         private async Task<bool> CompleteAsync(ITransactionClient client, JobRecord job)
         {
-            var (last, isHeld) = await client.RunAsync(
-                async t => (t, await Store.ApplyAsync(t, job.Id, new JobEvent.Complete(job.Claim), default)),
-                AnyOptions()
-            );
+            var (last, isHeld) = OneIn(2)
+                ? await client.RunAsync(
+                    async t => (t, await Store.ApplyAsync(t, job.Id, new JobEvent.Complete(job.Claim), default)),
+                    AnyOptions()
+                )
+                : ((ITransaction?)null, (await Store.CompleteAllAsync(client, [job]))[0]);
             if (isHeld)
-                _completed.Add(NumberOf(job), last.CommitTimestamp!.Value);
+                _completed.Add(NumberOf(job), last?.CommitTimestamp);
             return isHeld;
         }
 
-        private Task RecoverAsync(ITransactionClient client) =>
-            Store.ChangeOverdueAsync(
-                client,
-                JobState.Running,
-                (job, now) => new JobEvent.Fail(job.Claim, "died", TimestampLayout.TimeOf(now), IsLast: false),
-                default
-            );
+        private Task RescueAsync(ITransactionClient client) =>
+            Store
+                .RescueAsync(client, (job, now) => new(job.Claim, "died", TimestampLayout.TimeOf(now), false), default)
+                .CountAsync()
+                .AsTask();
+
+        private Task SweepAsync(ITransactionClient client) => new QueueSweeper(Store.Table, client).RunAsync(default);
+
+        private Task AdmitAsync(ITransactionClient client) => Store.Keys.AdmitArrivalsAsync(client, default);
 
         /// <summary>No job may be left blocked, once all others have ended.</summary>
         private async Task DrainAsync(ITransactionClient client)
         {
             await _queue.ResumeAsync(client);
             await Task.Delay(2 * _lease, _time);
-            await RecoverAsync(client);
-            while (
-                await new JobClaim(Store.Table, _lease, default).RunAsync(client, 10) is { UntilNext: { } pause } claim
-            )
-            {
-                foreach (var job in claim.Jobs)
-                    Assert.True(await CompleteAsync(client, job));
-                await Task.Delay(pause, _time);
-            }
-
-            var status = await _queue.GetStatusAsync(client);
-            Assert.Equal(new QueueStatus(0, null, 0, 0, status.DeadLetters), status);
+            await RescueAsync(client);
+            foreach (var job in await _queue.DrainAsync(client))
+                _completed.Add(NumberOf(job), null);
         }
 
         private async Task CheckHistoryAsync(ITransactionClient client)
@@ -211,7 +297,11 @@ public sealed class RandomQueueTests
             foreach (var timestamp in _cluster.CommitTimestampsBetween(0, now.Timestamp).Distinct().Order())
             {
                 var records = await Store.Table.Jobs.ScanAsync(client.SnapshotAt(timestamp)).ToListAsync();
-                var successors = records.Select(job => job.Next).OfType<JobRecord>().ToList();
+                var successors = records
+                    .Select(job => job.Next)
+                    .OfType<JobRecord>()
+                    .Select(next => next with { State = JobState.Blocked })
+                    .ToList();
                 var jobs = records.Concat(successors).ToDictionary(NumberOf);
                 _outcomes.UnionWith(
                     successors.Select(_ => "successor").Concat(records.Select(job => $"{job.State}".ToLowerInvariant()))
@@ -224,7 +314,7 @@ public sealed class RandomQueueTests
                     _outcomes.Add(CauseOfEnd(previous[number], timestamp, jobs));
 
                 var running = records.FindAll(job => job.State == JobState.Running);
-                Assert.Distinct(running.Select(job => job.Sequence).OfType<string>());
+                Assert.Distinct(running.SelectMany(job => WorkOf(job).Keys));
                 foreach (var job in running.Where(job => job.Sequence is not null))
                     Assert.DoesNotContain(jobs.Values, other =>
                         other.Sequence == job.Sequence
@@ -240,11 +330,13 @@ public sealed class RandomQueueTests
         private string CauseOfEnd(JobRecord job, ulong timestamp, Dictionary<int, JobRecord> remaining)
         {
             if (_completed.TryGetValue(NumberOf(job), out var completed))
-                return completed == timestamp
+                return (completed ?? timestamp) == timestamp && job.State == JobState.Running
                     ? "completed"
                     : throw new InvalidOperationException($"{job} has ended twice");
             if (_cancelled.Exists(call => call.Options.Id == job.Id && call.Committed == timestamp))
                 return "cancelled";
+            if (_discarded.Contains((job.Id, job.State, timestamp)))
+                return "discarded";
             Assert.NotEqual(JobState.Dead, job.State);
             Assert.Contains(_enqueued, call =>
                 call.Options is { Replace: true } && call.Options.Id == job.Id && remaining.ContainsKey(call.Number)

@@ -25,14 +25,15 @@ public sealed class RecurringJobTests : TableTestBase
             for (var now = start; now < start.AddDays(3); now = now.AddMinutes(30))
             {
                 await Task.WhenAll(nightly.ServeAsync(Client, now, default), nightly.ServeAsync(other, now, default));
-                jobs.AddRange(await ClaimAsync());
+                jobs.AddRange(await RunAsync());
             }
 
             Assert.Equal(3, jobs.Count);
             // Neither an outage nor days without a worker give more than one job.
             foreach (var day in new[] { 10, 11, 12 })
                 await nightly.ServeAsync(Client, start.AddDays(day), default);
-            Assert.Single(await ClaimAsync());
+            Assert.Single(await RunAsync());
+            Assert.Empty(await RunAsync());
         });
 
     [Theory]
@@ -75,6 +76,40 @@ public sealed class RecurringJobTests : TableTestBase
             Assert.Equal(["job@2027-01-04T02:00:00Z"], await ServeAsync(hourly, hours: 2));
         });
 
+    [Fact]
+    public void Occurrences_during_a_run_become_one_job_that_starts_after_it() =>
+        Time.Run(async () =>
+        {
+            var hourly = Schedule("@hourly");
+            await ServeAsync(hourly, hours: 0);
+            await hourly.ServeAsync(Client, _midnight.AddHours(1), default);
+            var slow = Assert.Single(await ClaimAsync());
+            foreach (var hours in new[] { 2, 3, 4 })
+                Assert.Empty(await ServeAsync(hourly, hours));
+
+            await _queue.Store.CompleteAllAsync(Client, [slow]);
+
+            Assert.Equal("job@2027-01-04T02:00:00Z", Assert.Single(await RunAsync()).Id);
+            Assert.Empty(await RunAsync());
+        });
+
+    [Fact]
+    public void Series_goes_on_if_its_running_job_vanishes_without_advancing_it() =>
+        Time.Run(async () =>
+        {
+            var hourly = Schedule("@hourly");
+            await ServeAsync(hourly, hours: 0);
+            await hourly.ServeAsync(Client, _midnight.AddHours(1), default);
+            var running = Assert.Single(await ClaimAsync());
+            Assert.Empty(await ServeAsync(hourly, hours: 2));
+            await Client.RunAsync(t => t.DeleteAsync(_queue.Store.Table.RecordOf(running.Id)));
+
+            await hourly.ServeAsync(Client, _midnight.AddHours(3), default);
+
+            List<JobRecord> jobs = [.. await RunAsync(), .. await RunAsync()];
+            Assert.Equal("job@2027-01-04T02:00:00Z", jobs[0].Id);
+        });
+
     /// <summary>
     /// Deploys expressions at random, with overlaps, outages, rollbacks and times without a worker. Only the
     /// occurrences of the expressions in force become jobs, and all of them do.
@@ -115,8 +150,10 @@ public sealed class RecurringJobTests : TableTestBase
                     var jobs = await ClaimAsync();
                     Assert.True(jobs.Count == (isWaiting ? 1 : 0), $"{jobs.Count} jobs at {now:T}");
                     isWaiting = false;
-                    foreach (var job in jobs.Where(_ => random.Next(2) == 0))
-                        await SnoozeAsync(job);
+                    foreach (var job in jobs)
+                        await (
+                            random.Next(2) == 0 ? SnoozeAsync(job) : (Task)_queue.Store.CompleteAllAsync(Client, [job])
+                        );
                 }
             }
         });
@@ -196,14 +233,22 @@ public sealed class RecurringJobTests : TableTestBase
     private async Task<List<string>> ServeAsync(RecurringJob<Mail> schedule, int hours)
     {
         await schedule.ServeAsync(Client, _midnight.AddHours(hours), default);
-        return (await ClaimAsync()).ConvertAll(job => job.Id);
+        return (await RunAsync()).ConvertAll(job => job.Id);
     }
 
     private async Task<List<JobRecord>> ClaimAsync() =>
-        (await new JobClaim(_queue.Store.Table, TimeSpan.FromSeconds(30), default).RunAsync(Client, limit: 10)).Jobs;
+        (await new JobClaim(_queue.Store.Table, TimeSpan.FromSeconds(30), default).RunAsync(Client, () => 10)).Jobs;
+
+    /// <summary>Claims the jobs that may start, and completes them.</summary>
+    private async Task<List<JobRecord>> RunAsync()
+    {
+        var jobs = await ClaimAsync();
+        await _queue.Store.CompleteAllAsync(Client, jobs);
+        return jobs;
+    }
 
     private Task<bool> SnoozeAsync(JobRecord job) =>
-        _queue.Store.ApplyAsync(Client, job.Id, now => new JobEvent.HandBack(job.Claim, now.AddDays(1)), default);
+        _queue.Store.EndAsync(Client, job, now => new JobEvent.HandBack(job.Claim, now.AddDays(1)), default);
 
     private sealed record Mail(string To);
 }

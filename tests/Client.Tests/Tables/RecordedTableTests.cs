@@ -1,3 +1,5 @@
+using TiKvActors.Client.Tests.Queues;
+
 namespace TiKvActors.Client.Tests.Tables;
 
 /// <summary>
@@ -116,7 +118,7 @@ public sealed class RecordedTableTests : TableTestBase
         });
 
     [Fact]
-    public void Queue_of_5942e801_has_its_waiting_jobs_and_dead_letters() =>
+    public void Queue_of_5942e801_finishes_its_jobs_and_gets_a_sequence() =>
         Time.Run(async () =>
         {
             var queue = new TikvQueue<Mail>("mail");
@@ -131,6 +133,9 @@ public sealed class RecordedTableTests : TableTestBase
             Assert.Equal(1, await queue.RetryDeadLettersAsync(Client));
             status = await queue.GetStatusAsync(Client);
             Assert.Equal((2, 0), (status.Backlog + status.Scheduled, status.DeadLetters));
+
+            await Client.RunAsync(t => queue.EnqueueAsync(t, new("new@x"), new() { Sequence = "s" }));
+            Assert.Equal(3, (await queue.DrainAsync(Client)).Count);
         });
 
     private static Guid Id(int number) => new($"00000000-0000-0000-0000-00000000000{number}");

@@ -1,4 +1,5 @@
 using TiKvActors.Client.Queues;
+using TiKvActors.Client.Tests.Queues;
 
 namespace TiKvActors.Client.Tests.Tables;
 
@@ -53,6 +54,22 @@ public sealed class ReleasedTableTests : TableTestBase
         });
     }
 
+    [Theory]
+    [MemberData(nameof(Releases))]
+    public void Running_and_blocked_jobs_of_a_release_finish_in_their_order(string release) =>
+        Time.Run(async () =>
+        {
+            await LoadRecordingAsync($"{Folder}/{release}/pairs.txt");
+            await _queue.ResumeAsync(Client);
+
+            await _queue
+                .Store.RescueAsync(Client, (job, _) => new(job.Claim, "", job.Due, false), default)
+                .CountAsync();
+
+            var jobs = await _queue.DrainAsync(Client);
+            Assert.Equal(["first", "second"], jobs.Select(job => _queue.Read(job, Client.Serializer).To));
+        });
+
     private List<string> Record() =>
         Time.Run(async () =>
         {
@@ -64,7 +81,7 @@ public sealed class ReleasedTableTests : TableTestBase
             foreach (var id in new[] { "first", "second" })
                 await Client.RunAsync(t => _queue.EnqueueAsync(t, new Mail(id), new() { Id = id, Sequence = "ada" }));
             // The first job runs in a worker that dies, and blocks the second.
-            await new JobClaim(_queue.Store.Table, TimeSpan.FromSeconds(1), default).RunAsync(Client, limit: 2);
+            await new JobClaim(_queue.Store.Table, TimeSpan.FromSeconds(1), default).RunAsync(Client, () => 2);
             await _nightly.ServeAsync(Client, _noon, default);
             await _queue.PauseAsync(Client);
 

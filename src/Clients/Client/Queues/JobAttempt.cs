@@ -15,6 +15,7 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
     private readonly CancellationTokenSource _interrupted = new();
     private readonly CancellationTokenSource _abandoned = new();
 
+    private readonly TaskCompletionSource _returned = new();
     private volatile ExceptionDispatchInfo? _completionFailure;
 
     private enum Interruption
@@ -29,6 +30,9 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
 
     /// <summary>The handler, which runs on after <see cref="RunAsync"/> if it has ignored its token.</summary>
     public Task Handling { get; private set; } = Task.CompletedTask;
+
+    /// <summary>Completes if the handler returns, and leaves it to the attempt to end the job.</summary>
+    public Task Returned => _returned.Task;
 
     private string Queue => worker.Store.Name;
 
@@ -102,6 +106,7 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
         _completionFailure?.Throw();
         if (snooze is null)
             _interrupted.Token.ThrowIfCancellationRequested();
+        _returned.SetResult();
         await _lease.ReleaseAsync(() => EndAsync(snooze), _abandoned.Token).ConfigureAwait(false);
     }
 
@@ -110,9 +115,9 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
     {
         if (snooze is null && await worker.Completer.TryCompleteAsync(job).ConfigureAwait(false))
             return;
-        var ending = worker.Store.ApplyAsync(
+        var ending = worker.Store.EndAsync(
             worker.Transactions,
-            job.Id,
+            job,
             now =>
                 snooze is { } delay ? new JobEvent.HandBack(job.Claim, now + delay) : new JobEvent.Complete(job.Claim),
             _abandoned.Token
@@ -191,11 +196,11 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
     }
 
     private Task<bool?> HandBackAsync(Func<DateTimeOffset, DateTimeOffset> due) =>
-        TryApplyAsync("hand back", now => new JobEvent.HandBack(job.Claim, due(now)));
+        TryEndAsync("hand back", now => new JobEvent.HandBack(job.Claim, due(now)));
 
     private async Task FailAsync(Exception failure)
     {
-        var isHeld = await TryApplyAsync("record the failure of", now => worker.FailureOf(job, $"{failure}", now))
+        var isHeld = await TryEndAsync("record the failure of", now => worker.FailureOf(job, $"{failure}", now))
             .ConfigureAwait(false);
         if (isHeld == false)
             worker.Log.JobLost(job.Id, Queue);
@@ -203,10 +208,10 @@ internal sealed class JobAttempt(WorkerContext worker, JobRecord job)
             worker.LogFailure(job, failure);
     }
 
-    private Task<bool?> TryApplyAsync(string step, Func<DateTimeOffset, JobEvent.Claimed> happening) =>
+    private Task<bool?> TryEndAsync(string step, Func<DateTimeOffset, JobEvent.Claimed> happening) =>
         worker.TryAsync(
             $"{step} job {job.Id}",
-            token => worker.Store.ApplyAsync(worker.Transactions, job.Id, happening, token),
+            token => worker.Store.EndAsync(worker.Transactions, job, happening, token),
             CancellationToken.None
         );
 }

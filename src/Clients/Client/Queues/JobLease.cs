@@ -1,21 +1,21 @@
 namespace TiKvActors.Client.Queues;
 
-/// <summary>Renews the claim of one attempt, without conflicting with its completion.</summary>
+/// <summary>Renews the claim of one attempt, until a step ends it.</summary>
 internal sealed class JobLease(WorkerContext worker, JobRecord job)
 {
-    /// <summary>Keeps a renewal and the completion from writing the job's record at the same time.</summary>
-    private readonly SemaphoreSlim _writing = new(1);
+    /// <summary>Taken by the step that ends the claim.</summary>
+    private readonly SemaphoreSlim _releasing = new(1);
 
-    private volatile bool _isExtended;
+    private volatile bool _isRenewed;
 
     /// <summary>True once the job is completed or snoozed, so that it needs no lease.</summary>
     public bool IsReleased { get; private set; }
 
-    /// <summary>Runs the step that ends the claim. Renewals leave the record alone meanwhile.</summary>
+    /// <summary>Runs the step that ends the claim.</summary>
     /// <exception cref="InvalidOperationException">An earlier step has ended it.</exception>
     public async Task ReleaseAsync(Func<Task> step, CancellationToken cancellation)
     {
-        await _writing.WaitAsync(cancellation).ConfigureAwait(false);
+        await _releasing.WaitAsync(cancellation).ConfigureAwait(false);
         try
         {
             if (IsReleased)
@@ -25,7 +25,7 @@ internal sealed class JobLease(WorkerContext worker, JobRecord job)
         }
         finally
         {
-            _writing.Release();
+            _releasing.Release();
         }
     }
 
@@ -55,39 +55,38 @@ internal sealed class JobLease(WorkerContext worker, JobRecord job)
     }
 
     /// <summary>Deletes what the renewals have left.</summary>
-    public Task CleanUpAsync() =>
-        _isExtended
-            ? worker.TryAsync(
-                $"end the lease of job {job.Id}",
-                token => worker.Store.ExtendAsync(worker.Transactions, job, lease: null, token),
-                CancellationToken.None
-            )
+    public Task CleanUpAsync()
+    {
+        return _isRenewed
+            ? worker.TryAsync($"end the lease of job {job.Id}", EndAsync, CancellationToken.None)
             : Task.CompletedTask;
+
+        async Task<bool> EndAsync(CancellationToken cancellation)
+        {
+            await worker
+                .Transactions.RunAsync(
+                    transaction => worker.Store.Leases.EndAsync(transaction, job, cancellation),
+                    TransactionOptions.Internal,
+                    cancellation
+                )
+                .ConfigureAwait(false);
+            return false;
+        }
+    }
 
     /// <returns>Whether the worker still has the job; null if that is unknown.</returns>
     private async Task<bool?> RenewAsync(CancellationToken ended)
     {
-        var step = $"renew the lease of job {job.Id}";
+        _isRenewed = true;
         var lease = worker.Options.LeaseDuration;
-        if (!_writing.Wait(0, CancellationToken.None))
-        {
-            _isExtended = true;
-            var isHeld = await worker
-                .TryAsync(step, token => worker.Store.ExtendAsync(worker.Transactions, job, lease, token), ended)
-                .ConfigureAwait(false);
-            // The completion may have deleted the job.
-            return isHeld == true ? true : null;
-        }
-
-        try
-        {
-            return await worker
-                .TryAsync(step, token => worker.Store.RenewAsync(worker.Transactions, job, lease, token), ended)
-                .ConfigureAwait(false);
-        }
-        finally
-        {
-            _writing.Release();
-        }
+        var isHeld = await worker
+            .TryAsync(
+                $"renew the lease of job {job.Id}",
+                token => worker.Store.Leases.RenewAsync(worker.Transactions, job, lease, token),
+                ended
+            )
+            .ConfigureAwait(false);
+        // The completion may have deleted the job.
+        return isHeld == false && _releasing.CurrentCount == 0 ? null : isHeld;
     }
 }

@@ -31,4 +31,7 @@ public sealed record JobOptions
 
     /// <summary>When the job is due, by the cluster's clock. It excludes <see cref="Delay"/>.</summary>
     public DateTimeOffset? At { get; init; }
+
+    /// <inheritdoc cref="Queues.JobRecord.Series"/>
+    internal string? Series { get; init; }
 }

@@ -32,8 +32,12 @@ internal sealed record JobRecord(
     /// <summary>The start timestamp of the transaction that has claimed the job; 0 unless it is running.</summary>
     public ulong Claim { get; init; }
 
-    /// <summary>Null unless the job is running.</summary>
-    public DateTimeOffset? LeaseEnd { get; init; }
+    /// <summary>
+    /// No worker takes the job before this time: the end of its claim's first lease, or of a hold that it waits for.
+    /// Null if only its due time counts.
+    /// </summary>
+    [JsonPropertyName("leaseEnd")]
+    public DateTimeOffset? HeldUntil { get; init; }
 
     /// <summary>The last failure; null if none.</summary>
     public string? Error { get; init; }
@@ -61,8 +65,11 @@ internal sealed record JobRecord(
     /// <inheritdoc cref="JobOptions.Interval"/>
     public TimeSpan Interval { get; init; }
 
-    /// <summary>When a running job has started; otherwise its <see cref="Due"/>.</summary>
-    internal DateTimeOffset Time => State == JobState.Running ? TimestampLayout.TimeOf(Claim) : Due;
+    /// <summary>The name of the recurring job of which this is an occurrence; null if none.</summary>
+    public string? Series { get; init; }
+
+    /// <summary>When a running job has started; otherwise when it may start, or has failed.</summary>
+    internal DateTimeOffset Time => State == JobState.Running ? TimestampLayout.TimeOf(Claim) : HeldUntil ?? Due;
 
     /// <summary>The first line of the <see cref="Error"/>, which has an exception's type and message.</summary>
     internal string ErrorSummary => (Error ?? "").Split('\n', 2)[0].TrimEnd();
@@ -70,12 +77,25 @@ internal sealed record JobRecord(
     /// <summary>True if it may kill its workers: it has failed twice, the last time with its process.</summary>
     internal bool IsSuspect => Error == LeaseEnded && Attempts - (State == JobState.Running ? 1 : 0) >= 2;
 
-    /// <summary>True if it has members that 1.0.0-rc.2 would lose.</summary>
-    internal bool NeedsFormat2 => Next is not null || Origin is not null || Sequence is not null;
+    /// <summary>The keys that the job holds while it runs.</summary>
+    internal List<JobKey> Keys => [JobKey.OfId(Id), .. OwnPlaces.Select(place => place.Key)];
 
-    /// <summary>The places of the job and its successor in their sequences.</summary>
-    internal (string Sequence, ulong Order)[] Places =>
-        Sequence is null || State == JobState.Dead ? Next?.Places ?? [] : [(Sequence, Order), .. Next?.Places ?? []];
+    /// <summary>The <see cref="Keys"/> that an earlier job may hold. None has had a generated id.</summary>
+    internal IReadOnlyList<JobKey> ContestedKeys =>
+        IdempotencyKey is null ? Array.ConvertAll(OwnPlaces, place => place.Key) : Keys;
+
+    /// <summary>Null if it has no sequence, or is a dead letter.</summary>
+    internal JobPlace? SequencePlace =>
+        Sequence is null || State == JobState.Dead ? null : new(JobKey.OfSequence(Sequence), Order);
+
+    /// <summary>The places of the record. The next job joins its series only when it has the id.</summary>
+    internal JobPlace[] Places => Next?.SequencePlace is { } next ? [.. OwnPlaces, next] : OwnPlaces;
+
+    /// <summary>A series has the order of due times, so a snooze or a retry holds up no later occurrence.</summary>
+    private JobPlace[] OwnPlaces =>
+        SequencePlace is { } place ? [place]
+        : Series is null || State == JobState.Dead ? []
+        : [new(JobKey.OfSeries(Series), State == JobState.Running ? 0 : (ulong)Due.UtcTicks)];
 
     /// <summary>Returns its <see cref="Time"/> on the wall clock, in Unix milliseconds.</summary>
     public long TimeOn(Timeline? timeline) =>

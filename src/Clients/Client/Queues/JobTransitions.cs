@@ -8,20 +8,25 @@ internal closed record JobEvent
     /// <param name="Order">The place of the successor that a running job gets, in its sequence.</param>
     public sealed record Reschedule(DateTimeOffset Due, ulong Order) : JobEvent;
 
+    /// <summary>Reschedules a dead letter. It has no effect on a job that has taken the letter's id.</summary>
+    public sealed record Retry(DateTimeOffset Due) : JobEvent;
+
+    /// <summary>Deletes both jobs of the id.</summary>
     public sealed record Cancel : JobEvent;
+
+    /// <summary>Deletes only that job of the id which has a state.</summary>
+    public sealed record Discard(JobState State) : JobEvent;
 
     public sealed record Start(ulong Claim, DateTimeOffset LeaseEnd) : JobEvent;
 
-    /// <summary>An earlier job of its sequence has not ended.</summary>
+    /// <summary>Another job is ahead of it in a line.</summary>
     public sealed record Block : JobEvent;
 
-    /// <summary>It is the first of its sequence, and may start from a time on.</summary>
+    /// <summary>It may start from a time on, or from its due time if that is later.</summary>
     public sealed record Admit(DateTimeOffset From) : JobEvent;
 
     /// <summary>The events of an attempt. They have no effect once the job has another claim.</summary>
     public closed record Claimed(ulong Claim) : JobEvent;
-
-    public sealed record Renew(ulong Claim, DateTimeOffset LeaseEnd) : Claimed(Claim);
 
     public sealed record Complete(ulong Claim) : Claimed(Claim);
 
@@ -50,28 +55,35 @@ internal static class JobTransitions
             (null, _) => null,
             (_, JobEvent.Enqueue added) => Enqueue(job, added.Job),
             (_, JobEvent.Reschedule later) => new(Reschedule(job, later)),
+            ({ State: JobState.Dead }, JobEvent.Retry retry) => new(Restart(job, retry.Due)),
             (_, JobEvent.Cancel) => new(Job: null),
+            (_, JobEvent.Discard discard) when discard.State == job.State => new(NextOf(job)),
+            ({ Next: not null }, JobEvent.Discard(JobState.Blocked)) => new(job with { Next = null }),
             ({ State: JobState.Waiting }, JobEvent.Start start) => new(
                 job with
                 {
                     State = JobState.Running,
                     Attempts = job.Attempts + 1,
                     Claim = start.Claim,
-                    LeaseEnd = start.LeaseEnd,
+                    HeldUntil = start.LeaseEnd,
                     Order = 0,
                 }
             ),
-            ({ State: JobState.Waiting }, JobEvent.Block) => new(job with { State = JobState.Blocked }),
+            ({ State: JobState.Waiting }, JobEvent.Block) => new(Enter(job, JobState.Blocked, job.Due)),
             ({ State: JobState.Waiting or JobState.Blocked }, JobEvent.Admit admit) => new(
-                Enter(job, JobState.Waiting, admit.From > job.Due ? admit.From : job.Due)
+                job with
+                {
+                    State = JobState.Waiting,
+                    HeldUntil = admit.From > job.Due ? admit.From : null,
+                }
             ),
-            ({ State: JobState.Running }, JobEvent.Claimed own) when own.Claim == job.Claim => EndOrRenew(job, own),
+            ({ State: JobState.Running }, JobEvent.Claimed own) when own.Claim == job.Claim => End(job, own),
             _ => null,
         };
 
     /// <summary>Returns a job that does the work of a running or completed one again.</summary>
     public static JobRecord Repeat(JobRecord job, JobEvent.Reschedule later) =>
-        Restart(job, later) with
+        Restart(job, later.Due) with
         {
             IdempotencyKey = $"{job.Id}@{job.Claim}",
             Order = job.Sequence is null ? 0 : later.Order,
@@ -93,17 +105,16 @@ internal static class JobTransitions
         {
             { State: JobState.Running, Next: { } next } => job with { Next = next with { Due = later.Due } },
             { State: JobState.Running } => job with { Next = Repeat(job, later) },
-            _ => Restart(job, later),
+            _ => Restart(job, later.Due),
         };
 
-    private static JobChange EndOrRenew(JobRecord job, JobEvent.Claimed happening)
+    private static JobChange End(JobRecord job, JobEvent.Claimed happening)
     {
-        var next = job.Next is null ? null : job.Next with { Replaces = false };
+        var next = NextOf(job);
         if (happening is JobEvent.Fail { Error: var error })
             job = job with { Error = error[..Math.Min(error.Length, MaxErrorLength)] };
         return happening switch
         {
-            JobEvent.Renew renew => new(job with { LeaseEnd = renew.LeaseEnd }),
             JobEvent.Fail { IsLast: true } last when next is null => new(Bury(job, last.Time)),
             JobEvent.Fail { IsLast: true } last => new(next, SetAside(Bury(job, last.Time))),
             JobEvent.Fail retry when job.Next is not { Replaces: true } => new(
@@ -118,6 +129,8 @@ internal static class JobTransitions
             _ => new(next),
         };
     }
+
+    private static JobRecord? NextOf(JobRecord job) => job.Next is null ? null : job.Next with { Replaces = false };
 
     /// <summary>The claims of a sequence have its order, so dead letters keep that when they are retried.</summary>
     private static JobRecord Bury(JobRecord job, DateTimeOffset now) =>
@@ -135,8 +148,8 @@ internal static class JobTransitions
             Next = null,
         };
 
-    private static JobRecord Restart(JobRecord job, JobEvent.Reschedule later) =>
-        Enter(job, JobState.Waiting, later.Due) with
+    private static JobRecord Restart(JobRecord job, DateTimeOffset due) =>
+        Enter(job, job.State == JobState.Blocked ? JobState.Blocked : JobState.Waiting, due) with
         {
             Attempts = 0,
             Error = null,
@@ -148,6 +161,6 @@ internal static class JobTransitions
             State = state,
             Due = due,
             Claim = 0,
-            LeaseEnd = null,
+            HeldUntil = null,
         };
 }

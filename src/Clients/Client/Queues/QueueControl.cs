@@ -30,7 +30,7 @@ internal sealed class QueueControl(QueueStore store, ITransactionClient transact
                 async transaction =>
                 {
                     var table = store.Table;
-                    await table.OpenAsync(transaction, needsFormat2: isPaused, cancellation).ConfigureAwait(false);
+                    await table.OpenAsync(transaction, cancellation).ConfigureAwait(false);
                     var writing = isPaused
                         ? transaction.PutAsync(table.Paused, "", cancellation)
                         : transaction.DeleteAsync(table.Paused, cancellation);
@@ -42,18 +42,18 @@ internal sealed class QueueControl(QueueStore store, ITransactionClient transact
     /// <param name="id">Null for all dead letters.</param>
     /// <returns>The number of dead letters that wait again. One whose id has a waiting job stays.</returns>
     public Task<long> RetryAsync(string? id) =>
-        ChangeAsync(id, JobState.Dead, now => new JobEvent.Reschedule(QueueClock.Now(transactions, now), now));
+        ChangeAsync(id, JobState.Dead, now => new JobEvent.Retry(QueueClock.Now(transactions, now)));
 
     /// <param name="id">Null for all dead letters.</param>
-    /// <param name="state">The state that the job of the id must have, because a later job may have taken it.</param>
-    /// <returns>The number of deleted records.</returns>
+    /// <param name="state">Tells the job from the other one of its id, which stays.</param>
+    /// <returns>The number of deleted jobs.</returns>
     public Task<long> DiscardAsync(string? id, JobState state = JobState.Dead) =>
-        ChangeAsync(id, state, _ => new JobEvent.Cancel());
+        ChangeAsync(id, state, _ => new JobEvent.Discard(state));
 
     /// <param name="decide">Gets a timestamp of the present.</param>
     private Task<long> ChangeAsync(string? id, JobState state, Func<ulong, JobEvent> decide) =>
         id is null
-            ? store.ChangeOverdueAsync(transactions, JobState.Dead, (_, now) => decide(now), cancellation, until: Until)
+            ? ChangeDeadLettersAsync(decide)
             : transactions.RunAsync(
                 own => ChangeAsync(own, id, state, decide),
                 TransactionOptions.Internal,
@@ -68,9 +68,34 @@ internal sealed class QueueControl(QueueStore store, ITransactionClient transact
     )
     {
         var job = await store.Table.Jobs.GetAsync(transaction, id, cancellation).ConfigureAwait(false);
-        if (job?.State != state || (state == JobState.Dead && job.Due > Until))
+        if (state == JobState.Dead && job?.Due > Until)
             return 0;
-        var happening = decide(transaction.ReadTimestamp);
-        return await store.ApplyAsync(transaction, id, happening, cancellation).ConfigureAwait(false) ? 1 : 0;
+        return await store.ApplyAsync(transaction, id, decide, cancellation).ConfigureAwait(false) ? 1 : 0;
+    }
+
+    private async Task<long> ChangeDeadLettersAsync(Func<ulong, JobEvent> decide)
+    {
+        var until = Until ?? (await LimitToPresentAsync().ConfigureAwait(false)).Until!.Value;
+        var letters = QueueTable.Until(JobState.Dead, until);
+        var total = 0L;
+        for (byte[]? last = null; ; )
+        {
+            var entries = await store
+                .Table.ByState.Query.ScanEntriesAsync(
+                    transactions,
+                    letters,
+                    last,
+                    QueueTable.MaxBatchJobs,
+                    cancellation
+                )
+                .ConfigureAwait(false);
+            if (entries.Count == 0)
+                return total;
+            total += await store
+                .ChangeAvailableAsync(transactions, entries, (_, now) => decide(now), cancellation)
+                .CountAsync(cancellation)
+                .ConfigureAwait(false);
+            last = entries[^1].Pair.Key;
+        }
     }
 }

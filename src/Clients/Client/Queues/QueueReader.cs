@@ -8,9 +8,6 @@ internal sealed class QueueReader(QueueTable table)
     /// <summary>The number at which the counts of tools and gauges stop.</summary>
     public const int MaxCountedJobs = 100_000;
 
-    /// <summary>Only a record has its start. Long attempts come first, because their leases end earlier.</summary>
-    private static readonly ScanOptions _firstRunning = new() { Limit = 256 };
-
     /// <inheritdoc cref="QueueStatus.FindProblem"/>
     public async Task<string?> FindProblemAsync(ITransactionClient transactions, CancellationToken cancellation) =>
         (await GetStatusAsync(transactions, limit: 1, cancellation).ConfigureAwait(false)).FindProblem(table.Name);
@@ -25,35 +22,34 @@ internal sealed class QueueReader(QueueTable table)
         using var snapshot = await transactions.SnapshotAsync(cancellation).ConfigureAwait(false);
         var now = QueueClock.Now(snapshot, snapshot.Timestamp);
         var leaseNow = TimestampLayout.TimeOf(snapshot.Timestamp);
-        var backlog = 0L;
-        var ages = new List<TimeSpan?>();
-        // A job whose lease has ended waits for a worker too.
-        foreach (var (state, time) in new[] { (JobState.Waiting, now), (JobState.Running, leaseNow) })
-        {
-            var due = QueueTable.Until(state, time);
-            backlog += await CountAsync(due).ConfigureAwait(false);
-            var oldest = await table
-                .ByState.Query.ScanEntriesAsync(snapshot, due, after: null, limit: 1, cancellation)
-                .ConfigureAwait(false);
-            if (oldest is [var first])
-                ages.Add(time - QueueTable.TimeOf(first));
-        }
-
-        var firstStart = await table
-            .ByState.ScanAsync(snapshot, QueueTable.After(JobState.Running, leaseNow), _firstRunning, cancellation)
-            .Select(job => (DateTimeOffset?)job.Time)
-            .MinAsync(cancellationToken: cancellation)
+        var due = QueueTable.Until(JobState.Waiting, now);
+        var oldest = await table
+            .ByState.Query.ScanEntriesAsync(snapshot, due, after: null, limit: 1, cancellation)
             .ConfigureAwait(false);
+        var leases = await new QueueLeases(table).ListAsync(snapshot, cancellation).ConfigureAwait(false);
+        var running = leases.FindAll(lease => lease.End > leaseNow);
+        // A job whose lease has ended waits for a worker too.
+        var abandoned = leases.FindAll(lease => lease.End <= leaseNow);
+        List<TimeSpan?> ages =
+        [
+            .. oldest.Select(entry => now - QueueTable.TimeOf(entry)),
+            .. abandoned.Select(lease => leaseNow - lease.End),
+        ];
+        var longest = running is [var (first, _), ..]
+            ? await table.Jobs.GetAsync(snapshot, QueueTable.IdOf(first), cancellation).ConfigureAwait(false)
+            : null;
+        var most = limit ?? long.MaxValue;
         return new QueueStatus(
-            Backlog: Math.Min(backlog, limit ?? long.MaxValue),
+            Backlog: Math.Min(await CountAsync(due).ConfigureAwait(false) + abandoned.Count, most),
             OldestDue: ages.Max(),
             Scheduled: await CountAsync(QueueTable.After(JobState.Waiting, now)).ConfigureAwait(false),
-            Running: await CountAsync(QueueTable.After(JobState.Running, leaseNow)).ConfigureAwait(false),
+            Running: Math.Min(running.Count, most),
             DeadLetters: await CountAsync(QueueTable.All(JobState.Dead)).ConfigureAwait(false)
         )
         {
             Blocked = await CountAsync(QueueTable.All(JobState.Blocked)).ConfigureAwait(false),
-            OldestRunning = leaseNow - firstStart,
+            Abandoned = abandoned.Count,
+            OldestRunning = leaseNow - longest?.Time,
             IsPaused = await snapshot.GetAsync(table.Paused, cancellation).ConfigureAwait(false) is not null,
         };
 

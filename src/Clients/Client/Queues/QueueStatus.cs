@@ -13,11 +13,23 @@ public sealed record QueueStatus(long Backlog, TimeSpan? OldestDue, long Schedul
     /// <summary>How long the oldest running attempt has taken so far; null if there is none.</summary>
     public TimeSpan? OldestRunning { get; init; }
 
-    /// <summary>The jobs that wait for the end of another one with their id, or in their sequence.</summary>
+    /// <summary>The jobs that wait for the end of another one of their id, sequence or recurring job.</summary>
     public long Blocked { get; init; }
 
     /// <summary>True if workers start no jobs.</summary>
     public bool IsPaused { get; init; }
+
+    /// <summary>The jobs of the <see cref="Backlog"/> whose workers have died.</summary>
+    internal long Abandoned { get; init; }
+
+    /// <summary>Returns the numbers that match the lists of jobs, in which an abandoned job is still running.</summary>
+    internal QueueStatus AsListed() =>
+        this with
+        {
+            Backlog = Backlog == Queues.QueueReader.MaxCountedJobs ? Backlog : Backlog - Abandoned,
+            OldestDue = Backlog == Abandoned ? null : OldestDue,
+            Running = Running + Abandoned,
+        };
 
     /// <summary>Returns why the queue needs attention, and what to do; null if it needs none.</summary>
     internal string? FindProblem(string queue)
@@ -59,7 +71,7 @@ public enum JobState
     /// <summary>It has used up its attempts.</summary>
     Dead = 2,
 
-    /// <summary>It waits for the end of another job with its id, or of an earlier one in its sequence.</summary>
+    /// <summary>It waits for the end of another job of its id, sequence or recurring job.</summary>
     Blocked = 3,
 }
 
@@ -83,7 +95,7 @@ public sealed class JobInfo<T>
     public JobState State => _job.State;
 
     /// <summary>When it may start; for a dead letter, when it has failed.</summary>
-    public DateTimeOffset Due => _job.Due;
+    public DateTimeOffset Due => State == JobState.Running ? _job.Due : _job.Time;
 
     /// <summary>How often it has started.</summary>
     public int Attempts => _job.Attempts;

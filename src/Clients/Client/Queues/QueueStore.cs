@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using TiKvActors.Client.Tables;
 using TiKvActors.Protocol;
 
@@ -9,20 +10,26 @@ namespace TiKvActors.Client.Queues;
 /// </summary>
 internal sealed class QueueStore
 {
-    private readonly JobSequences _sequences;
-
     /// <param name="jobClass">Null for a tool, which neither enqueues nor runs jobs.</param>
     public QueueStore(string name, JobClass? jobClass = null)
     {
         Table = new QueueTable(TableSchema.CheckName(name), jobClass);
-        _sequences = new JobSequences(Table);
+        Keys = new JobKeys(Table);
+        Leases = new QueueLeases(Table);
     }
 
     public static TransactionOptions Pessimistic { get; } = TransactionOptions.Internal with { Pessimistic = true };
 
+    /// <summary>For a batch, which must not wait because one of its jobs is locked.</summary>
+    public static TransactionOptions Yielding { get; } = TransactionOptions.Internal with { YieldsToLocks = true };
+
     public string Name => Table.Name;
 
     public QueueTable Table { get; }
+
+    public JobKeys Keys { get; }
+
+    public QueueLeases Leases { get; }
 
     public QueueReader Reader => new(Table);
 
@@ -34,9 +41,7 @@ internal sealed class QueueStore
         if (job.IdempotencyKey is not null)
             return await ApplyAsync(transaction, job.Id, new JobEvent.Enqueue(job), cancellation).ConfigureAwait(false);
         // A generated id needs no read.
-        if (job.NeedsFormat2)
-            await Table.OpenAsync(transaction, needsFormat2: true, cancellation).ConfigureAwait(false);
-        await Table.Jobs.InsertAsync(transaction, job, cancellation).ConfigureAwait(false);
+        await WriteAsync(transaction, [new(Before: null, job)], cancellation).ConfigureAwait(false);
         return true;
     }
 
@@ -46,238 +51,203 @@ internal sealed class QueueStore
         string id,
         JobEvent happening,
         CancellationToken cancellation
-    ) => ApplyAsync(transaction, id, () => happening, cancellation);
+    ) => ApplyAsync(transaction, id, _ => happening, cancellation);
 
-    /// <summary>Applies an event of an attempt, in a transaction of its own.</summary>
-    /// <param name="happening">Gets the present for due times.</param>
-    /// <returns>False if the worker no longer has the job.</returns>
-    public Task<bool> ApplyAsync(
-        ITransactionClient transactions,
-        string id,
-        Func<DateTimeOffset, JobEvent.Claimed> happening,
-        CancellationToken cancellation
-    ) =>
-        transactions.RunAsync(
-            transaction =>
-                ApplyAsync(
-                    transaction,
-                    id,
-                    () => happening(QueueClock.Now(transaction, transaction.ReadTimestamp)),
-                    cancellation
-                ),
-            TransactionOptions.Internal,
-            cancellation
-        );
-
-    /// <returns>False if the worker no longer has the job.</returns>
-    public Task<bool> RenewAsync(
-        ITransactionClient transactions,
-        JobRecord job,
-        TimeSpan lease,
-        CancellationToken cancellation
-    ) =>
-        transactions.RunAsync(
-            transaction =>
-                ApplyAsync(
-                    transaction,
-                    job.Id,
-                    () => new JobEvent.Renew(job.Claim, TimestampLayout.TimeOf(transaction.ReadTimestamp) + lease),
-                    cancellation
-                ),
-            TransactionOptions.Internal,
-            cancellation
-        );
-
-    /// <returns>False if there is no such job.</returns>
-    public Task<bool> RescheduleAsync(
+    /// <param name="decide">Gets a timestamp of the present.</param>
+    /// <returns>False if the event has no effect.</returns>
+    public async Task<bool> ApplyAsync(
         ITransaction transaction,
         string id,
-        DateTimeOffset due,
+        Func<ulong, JobEvent> decide,
         CancellationToken cancellation
-    ) => ApplyAsync(transaction, id, () => new JobEvent.Reschedule(due, transaction.ReadTimestamp), cancellation);
-
-    /// <summary>
-    /// Extends a lease without writing the job, because its completion is running and would conflict with that.
-    /// </summary>
-    /// <param name="lease">Null deletes the extension.</param>
-    /// <returns>False if the worker no longer has the job.</returns>
-    public Task<bool> ExtendAsync(
-        ITransactionClient transactions,
-        JobRecord job,
-        TimeSpan? lease,
-        CancellationToken cancellation
-    ) =>
-        transactions.RunAsync(
-            async transaction =>
-            {
-                var stored = await Table.Jobs.GetAsync(transaction, job.Id, cancellation).ConfigureAwait(false);
-                if (lease is null || stored?.Claim != job.Claim)
-                {
-                    await transaction.DeleteAsync(ExtensionOf(job), cancellation).ConfigureAwait(false);
-                    return false;
-                }
-
-                var end = TimestampLayout.TimeOf(transaction.ReadTimestamp) + lease.Value;
-                await Table.OpenAsync(transaction, needsFormat2: false, cancellation).ConfigureAwait(false);
-                await transaction.PutAsync(ExtensionOf(job), new TupleKey(end), cancellation).ConfigureAwait(false);
-                return true;
-            },
-            TransactionOptions.Internal,
-            cancellation
-        );
-
-    /// <summary>
-    /// Changes the dead letters, or the running jobs whose leases have ended, as of the beginning of the call. It skips
-    /// those that another transaction has locked.
-    /// </summary>
-    /// <param name="decide">Gets a job and a timestamp of the present.</param>
-    /// <param name="report">Gets each job as it was, once its change is committed.</param>
-    /// <returns>The number of changed jobs.</returns>
-    public async Task<long> ChangeOverdueAsync(
-        ITransactionClient transactions,
-        JobState state,
-        Func<JobRecord, ulong, JobEvent> decide,
-        CancellationToken cancellation,
-        Action<JobRecord>? report = null,
-        DateTimeOffset? until = null
     )
     {
-        ulong start;
-        using (var snapshot = await transactions.SnapshotAsync(cancellation).ConfigureAwait(false))
-            start = snapshot.Timestamp;
-        var now =
-            state == JobState.Running ? TimestampLayout.TimeOf(start) : until ?? QueueClock.Now(transactions, start);
-        var total = 0L;
-        for (byte[]? last = null; ; )
-        {
-            var entries = await Table
-                .ByState.Query.ScanEntriesAsync(
-                    transactions,
-                    QueueTable.Until(state, now),
-                    last,
-                    QueueTable.MaxBatchJobs,
-                    cancellation
-                )
-                .ConfigureAwait(false);
-            if (entries.Count == 0)
-                return total;
-            var batch = QueueTable.FirstBatchOf(entries);
-            var changed = await transactions
-                .RunAsync(transaction => ChangeAsync(transaction, batch), Pessimistic, cancellation)
-                .ConfigureAwait(false);
-            total += changed.Count;
-            changed.ForEach(job => report?.Invoke(job));
-            last = batch[^1].Pair.Key;
-        }
+        ArgumentNullException.ThrowIfNull(id);
+        var own = QueueTransaction.Of(transaction);
+        // The lock also keeps a waiting job from running before this commit. Concurrent calls wait for theirs together.
+        await transaction.LockAsync(Table.RecordOf(id), wait: null, cancellation).ConfigureAwait(false);
+        using var head = await own.EnterAsync(cancellation).ConfigureAwait(false);
+        return await ChangeAsync(transaction, id, decide(transaction.ReadTimestamp), cancellation)
+            .ConfigureAwait(false);
+    }
 
-        async Task<List<JobRecord>> ChangeAsync(ITransaction transaction, List<StoredEntry> entries)
+    /// <summary>Stores the outcome of an attempt whose handler has ended, in a transaction of its own.</summary>
+    /// <param name="outcome">Gets the present for due times.</param>
+    /// <returns>False if the worker no longer has the job.</returns>
+    public Task<bool> EndAsync(
+        ITransactionClient transactions,
+        JobRecord job,
+        Func<DateTimeOffset, JobEvent.Claimed> outcome,
+        CancellationToken cancellation
+    )
+    {
+        return transactions.RunAsync(EndOrReleaseAsync, TransactionOptions.Internal, cancellation);
+
+        async Task<bool> EndOrReleaseAsync(ITransaction transaction)
         {
-            // A lock of an extended job would make its completion conflict.
-            var overdue = new List<StoredEntry>();
-            foreach (var entry in entries)
+            var ending = ApplyAsync(
+                transaction,
+                job.Id,
+                now => outcome(QueueClock.Now(transaction, now)),
+                cancellation
+            );
+            if (await ending.ConfigureAwait(false))
+                return true;
+            foreach (var (first, from) in await Keys.ReleaseAsync(transaction, job, cancellation).ConfigureAwait(false))
             {
-                if (state != JobState.Running || !await IsExtendedAsync(transaction, entry).ConfigureAwait(false))
-                    overdue.Add(entry);
+                if (first is not null)
+                    await ApplyAsync(transaction, first, new JobEvent.Admit(from), cancellation).ConfigureAwait(false);
             }
 
+            return false;
+        }
+    }
+
+    /// <summary>Completes jobs whose handlers have returned, in one transaction that waits for no lock.</summary>
+    /// <returns>For each job, whether its worker still had it.</returns>
+    public async Task<List<bool>> CompleteAllAsync(ITransactionClient transactions, List<JobRecord> jobs)
+    {
+        await using var transaction = await transactions.BeginAsync(Yielding).ConfigureAwait(false);
+        var ids = jobs.ConvertAll(job => job.Id);
+        var stored = await Table.ReadAsync(transaction, ids, CancellationToken.None).ConfigureAwait(false);
+        var outcomes = new List<bool>(jobs.Count);
+        var writes = new List<JobWrite>(jobs.Count);
+        foreach (var (job, before) in jobs.Zip(stored))
+        {
+            var change = JobTransitions.Apply(before?.Job, new JobEvent.Complete(job.Claim));
+            outcomes.Add(change is not null);
+            if (change is not null)
+                writes.Add(new JobWrite(before, change.Job));
+        }
+
+        await WriteAsync(transaction, writes, CancellationToken.None).ConfigureAwait(false);
+        await transaction.CommitAsync().ConfigureAwait(false);
+        return outcomes;
+    }
+
+    /// <summary>Changes the jobs whose leases have ended, and returns them as they were.</summary>
+    /// <inheritdoc cref="ChangeAvailableAsync" path="/param"/>
+    public async IAsyncEnumerable<JobRecord> RescueAsync(
+        ITransactionClient transactions,
+        Func<JobRecord, ulong, JobEvent.Fail> decide,
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
+    {
+        using var snapshot = await transactions.SnapshotAsync(cancellation).ConfigureAwait(false);
+        var now = TimestampLayout.TimeOf(snapshot.Timestamp);
+        var leases = await Leases.ListAsync(snapshot, cancellation).ConfigureAwait(false);
+        var ended = leases.Where(lease => lease.End <= now).Select(lease => lease.Entry).ToList();
+        await foreach (var job in ChangeAvailableAsync(transactions, ended, decide, cancellation).ConfigureAwait(false))
+            yield return job;
+    }
+
+    /// <summary>
+    /// Changes the jobs of entries in small transactions, and returns each as it was, once its change is committed. It
+    /// skips those that another transaction has locked or changed.
+    /// </summary>
+    /// <param name="decide">Gets a job and a timestamp of the present.</param>
+    public async IAsyncEnumerable<JobRecord> ChangeAvailableAsync(
+        ITransactionClient transactions,
+        List<StoredEntry> entries,
+        Func<JobRecord, ulong, JobEvent> decide,
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
+    {
+        for (var done = 0; done < entries.Count; )
+        {
+            var batch = QueueTable.FirstBatchOf(entries.Skip(done).Take(QueueTable.SmallBatchJobs), QueueTable.SizeOf);
+            var changing = transactions.RunAsync(own => ChangeBatchAsync(own, batch), Pessimistic, cancellation);
+            foreach (var job in await changing.ConfigureAwait(false))
+                yield return job;
+            done += batch.Count;
+        }
+
+        async Task<List<JobRecord>> ChangeBatchAsync(ITransaction transaction, List<StoredEntry> batch)
+        {
             var changed = new List<JobRecord>();
-            foreach (
-                var job in await Table.LockAvailableAsync(transaction, overdue, cancellation).ConfigureAwait(false)
-            )
+            var locked = await Table.LockAvailableAsync(transaction, batch, cancellation).ConfigureAwait(false);
+            foreach (var job in locked.Select(stored => stored.Job))
             {
-                if (await ApplyAsync(transaction, job.Id, decide(job, start), cancellation).ConfigureAwait(false))
+                if (await ApplyAsync(transaction, job.Id, now => decide(job, now), cancellation).ConfigureAwait(false))
                     changed.Add(job);
             }
 
             return changed;
         }
-
-        // It also deletes the extensions that have ended.
-        async Task<bool> IsExtendedAsync(ITransaction transaction, StoredEntry entry)
-        {
-            var prefix = Table.KeyOf("lease", entry.Owner.Get<string>(0));
-            await foreach (
-                var (key, end) in transactions.ScanPrefixAsync(prefix, null, cancellation).ConfigureAwait(false)
-            )
-            {
-                if (TupleKey.FromBytes(end).Get<DateTimeOffset>(0) > now)
-                    return true;
-                await transaction.DeleteAsync(key, cancellation).ConfigureAwait(false);
-            }
-
-            return false;
-        }
     }
 
-    private TupleKey ExtensionOf(JobRecord job) => Table.KeyOf("lease", job.Id, job.Claim);
-
-    /// <param name="decide">Runs once the transaction has a snapshot.</param>
-    private async Task<bool> ApplyAsync(
+    /// <summary>Applies an event to the record of an id, which the transaction has locked.</summary>
+    private async Task<bool> ChangeAsync(
         ITransaction transaction,
         string id,
-        Func<JobEvent> decide,
+        JobEvent happening,
         CancellationToken cancellation
     )
     {
-        ArgumentNullException.ThrowIfNull(id);
-        // The lock also keeps a waiting job from running before this commit.
-        var job = await Table.Jobs.LockAsync(transaction, id, wait: null, cancellation).ConfigureAwait(false);
-        var happening = decide();
-        var tables = TableTransaction.Of(transaction);
+        var own = QueueTransaction.Of(transaction);
+        var before = (await Table.ReadAsync(transaction, [id], cancellation).ConfigureAwait(false))[0];
+        var job = before?.Job;
         if (
             job is null
             && happening is JobEvent.Reschedule later
-            && tables.Note is Completion done
-            && (done.Queue, done.Job.Id) == (Name, id)
+            && own.Completed is var (queue, completed)
+            && (queue, completed.Id) == (Name, id)
         )
-            happening = new JobEvent.Enqueue(JobTransitions.Repeat(done.Job, later));
+            happening = new JobEvent.Enqueue(JobTransitions.Repeat(completed, later));
         if (JobTransitions.Apply(job, happening) is not { } change)
             return false;
         if (happening is JobEvent.Complete)
-            tables.Note = new Completion(Name, job!);
-        if (happening is JobEvent.Cancel && job is { Sequence: { } sequence, LeaseEnd: { } leaseEnd })
-        {
-            var rest = leaseEnd - TimestampLayout.TimeOf(transaction.ReadTimestamp);
-            var until = QueueClock.Now(transaction, transaction.ReadTimestamp) + rest;
-            await _sequences.HoldAsync(transaction, sequence, until, cancellation).ConfigureAwait(false);
-        }
+            own.Completed = (Name, job!);
+        if (job is { State: JobState.Running } && happening is JobEvent.Cancel or JobEvent.Discard(JobState.Running))
+            await InterruptAsync(transaction, job, cancellation).ConfigureAwait(false);
 
         // A dead letter that is retried takes its id back, unless another job waits under it.
         if (change.Job is { Origin: { } origin, State: JobState.Waiting } retried)
         {
-            if (
-                !await AddAsync(transaction, retried with { Id = origin, Origin = null }, cancellation)
-                    .ConfigureAwait(false)
-            )
+            await transaction.LockAsync(Table.RecordOf(origin), wait: null, cancellation).ConfigureAwait(false);
+            var enqueue = new JobEvent.Enqueue(retried with { Id = origin, Origin = null });
+            if (!await ChangeAsync(transaction, origin, enqueue, cancellation).ConfigureAwait(false))
                 return false;
             change = new JobChange(Job: null);
         }
 
-        await WriteAsync(transaction, id, job, change, cancellation).ConfigureAwait(false);
+        List<JobWrite> writes = [new(before, change.Job)];
+        if (change.SetAside is { } letter)
+            writes.Add(new JobWrite(Before: null, letter));
+        await WriteAsync(transaction, writes, cancellation).ConfigureAwait(false);
         return true;
     }
 
-    private async Task WriteAsync(
-        ITransaction transaction,
-        string id,
-        JobRecord? before,
-        JobChange change,
-        CancellationToken cancellation
-    )
+    /// <summary>Turns the lease of a running job into holds on its keys, because its record is deleted.</summary>
+    private async Task InterruptAsync(ITransaction transaction, JobRecord job, CancellationToken cancellation)
     {
-        if (change is { Job.NeedsFormat2: true } or { SetAside: not null })
-            await Table.OpenAsync(transaction, needsFormat2: true, cancellation).ConfigureAwait(false);
-        if (change.SetAside is { } letter)
-            await Table.Jobs.PutAsync(transaction, letter, cancellation).ConfigureAwait(false);
-        var writing = change.Job is { } job
-            ? Table.Jobs.PutAsync(transaction, job, cancellation)
-            : Table.Jobs.DeleteAsync(transaction, id, cancellation);
-        await writing.ConfigureAwait(false);
-        var left = before?.Places.Except(change.Job?.Places ?? []) ?? [];
-        foreach (var sequence in left.Select(place => place.Sequence).Distinct())
-            await _sequences.AdvanceAsync(transaction, sequence, wait: null, cancellation).ConfigureAwait(false);
+        var leaseEnd = await Leases.EndAsync(transaction, job, cancellation).ConfigureAwait(false);
+        var rest = leaseEnd - TimestampLayout.TimeOf(transaction.ReadTimestamp);
+        if (rest <= TimeSpan.Zero)
+            return;
+        var until = QueueClock.Now(transaction, transaction.ReadTimestamp) + rest;
+        await Keys.HoldAsync(transaction, job, until, cancellation).ConfigureAwait(false);
     }
 
-    /// <summary>The job that a transaction has completed, which it may still reschedule.</summary>
-    private sealed record Completion(string Queue, JobRecord Job);
+    /// <summary>Changes records, and the lines that their jobs join or leave.</summary>
+    private async Task WriteAsync(ITransaction transaction, List<JobWrite> writes, CancellationToken cancellation)
+    {
+        var left = new List<JobKey>();
+        for (var i = 0; i < writes.Count; i++)
+        {
+            var (before, after) = writes[i];
+            var places = before?.Job.Places ?? [];
+            if (places.Length > 0)
+                left.AddRange(places.Except(after?.Places ?? []).Select(place => place.Key));
+            if (after is { State: JobState.Waiting, SequencePlace: { } place } && !places.Contains(place))
+            {
+                var arrived = await Keys.ArriveAsync(transaction, after, place.Key, cancellation).ConfigureAwait(false);
+                writes[i] = new JobWrite(before, arrived);
+            }
+        }
+
+        await Table.WriteAsync(transaction, writes, cancellation).ConfigureAwait(false);
+        await Keys.AdvanceAsync(transaction, [.. left.Distinct()], skipsLocked: false, cancellation)
+            .ConfigureAwait(false);
+    }
 }

@@ -14,6 +14,10 @@ internal sealed record QueueSummary(string Name, QueueStatus? Status, string? Pr
             $"{(jobs == QueueReader.MaxCountedJobs ? "at least " : "")}{jobs:N0}"
         );
 
+    /// <param name="status">From <see cref="QueueStatus.AsListed"/>.</param>
+    public static string TextOfRunning(QueueStatus status) =>
+        TextOf(status.Running) + (status.Abandoned > 0 ? $" ({TextOf(status.Abandoned)} without a worker)" : "");
+
     /// <summary>Returns the queues that have keys in a snapshot or a backup. It reads one key of each.</summary>
     public static IAsyncEnumerable<QueueStore> FindAllAsync(FirstPairReader readFirst, CancellationToken cancellation)
     {

@@ -2,13 +2,31 @@ using TiKvActors.Client.Tables;
 
 namespace TiKvActors.Client.Queues;
 
+/// <summary>A job that a transaction has read, with its stored form.</summary>
+internal sealed record StoredJob(Row Row)
+{
+    public JobRecord Job { get; } = (JobRecord)Row.Record;
+
+    /// <summary>Returns the write for an event that must have an effect, and sets no dead letter aside.</summary>
+    public JobWrite After(JobEvent happening) => new(this, JobTransitions.Apply(Job, happening)!.Job);
+}
+
+/// <summary>A change of the record of one id. Null: it has none.</summary>
+internal readonly record struct JobWrite(StoredJob? Before, JobRecord? After);
+
 /// <summary>The table of a queue, with its indexes and its other keys. See docs/internals/queues.md.</summary>
 internal sealed class QueueTable
 {
     public const string Prefix = "queue:";
 
-    /// <summary>Each job has three keys, so a batch has at most 128.</summary>
-    public const int MaxBatchJobs = 42;
+    /// <summary>A claim writes three keys for each job, and a commit in one phase has at most 4,096.</summary>
+    public const int MaxBatchJobs = 1024;
+
+    /// <summary>For transactions that need further requests for each job, while they have it locked.</summary>
+    public const int SmallBatchJobs = 64;
+
+    /// <summary>An estimate of what a claim writes for a job, beside its value.</summary>
+    private const int JobOverheadBytes = 700;
 
     public QueueTable(string name, JobClass? jobClass)
     {
@@ -23,8 +41,8 @@ internal sealed class QueueTable
             }
         );
         ByState = Jobs.MultiIndex("state", StatesOf);
-        // Its version raises the table's format, so it also keeps out programs that would lose a job's newer members.
-        BySequence = Jobs.MultiIndex("sequence", job => job.Places).Version(2).Pending();
+        ByPlace = Jobs.MultiIndex("sequence", job => job.Places.Select(place => (place.Key.Text, place.Order)))
+            .Version(2);
     }
 
     public string Name { get; }
@@ -34,10 +52,11 @@ internal sealed class QueueTable
 
     public TikvTable<JobRecord, string> Jobs { get; }
 
-    /// <summary>Orders jobs by state, then by due time or lease end. Each entry also has the job's size.</summary>
+    /// <summary>Orders jobs by state, then by time. Each entry also has the job's size.</summary>
     public TikvIndex<JobRecord> ByState { get; }
 
-    public TikvIndex<JobRecord> BySequence { get; }
+    /// <summary>The lines of sequences and series. A queue of format 1 lacks it.</summary>
+    public TikvIndex<JobRecord> ByPlace { get; }
 
     /// <summary>Exists while the queue is paused.</summary>
     public TupleKey Paused => KeyOf("paused");
@@ -45,101 +64,121 @@ internal sealed class QueueTable
     /// <summary>The prefix of the keys that say until when each recurring job is enqueued.</summary>
     public TupleKey Schedules => KeyOf("schedule");
 
+    /// <summary>The prefix of the keys that say until when no job may take a <see cref="JobKey"/>.</summary>
+    public TupleKey Holds => KeyOf("sequence");
+
+    /// <summary>The prefix of the keys that extend leases.</summary>
+    public TupleKey Renewals => KeyOf("lease");
+
+    /// <summary>The prefix of the notices that blocked jobs have joined a sequence.</summary>
+    public TupleKey Arrivals => KeyOf("arrival");
+
     public static TupleRange All(JobState state) => new((int)state);
 
     public static TupleRange Until(JobState state, DateTimeOffset now) => new((int)state) { Before = now.AddTicks(1) };
 
     public static TupleRange After(JobState state, DateTimeOffset now) => new((int)state) { From = now.AddTicks(1) };
 
+    public static string IdOf(StoredEntry entry) => entry.Owner.Get<string>(0);
+
     /// <summary>Returns the time of an entry of <see cref="ByState"/>.</summary>
     public static DateTimeOffset TimeOf(StoredEntry entry) => entry.Value.Get<DateTimeOffset>(1);
 
-    /// <summary>Returns as many of the first entries as one transaction should change, and at least one.</summary>
-    public static List<StoredEntry> FirstBatchOf(IEnumerable<StoredEntry> entries)
+    /// <summary>Returns the size of the values in the record of an entry of <see cref="ByState"/>.</summary>
+    public static int SizeOf(StoredEntry entry) => entry.Value.Get<int>(2);
+
+    /// <summary>Returns the time at which a hold or a renewal ends.</summary>
+    public static DateTimeOffset EndOf(byte[] value) => TupleKey.FromBytes(value).Get<DateTimeOffset>(0);
+
+    /// <summary>Returns as many of the first jobs as one transaction should change, and at least one.</summary>
+    public static List<T> FirstBatchOf<T>(IEnumerable<T> jobs, Func<T, int> sizeOf)
     {
-        var batch = new List<StoredEntry>();
+        var batch = new List<T>();
         var bytes = 0;
-        foreach (var entry in entries.TakeWhile(_ => bytes < TableJob.MaxBatchBytes))
+        foreach (var job in jobs.Take(MaxBatchJobs))
         {
-            batch.Add(entry);
-            bytes += entry.Value.Get<int>(2);
+            bytes += sizeOf(job) + JobOverheadBytes;
+            if (bytes > TableJob.MaxBatchBytes && batch.Count > 0)
+                break;
+            batch.Add(job);
         }
 
         return batch;
     }
 
-    /// <summary>Returns a key beside the records. Call <see cref="OpenAsync"/> before writing it.</summary>
+    /// <summary>Returns a key beside the records. Call <see cref="OpenAsync"/> before adding it.</summary>
     public TupleKey KeyOf(params TuplePart?[] parts) => TableKeys.DefinitionOf(Jobs.Name).Append(parts);
+
+    public TikvBytes RecordOf(string id) => Jobs.Schema.StoredKeyOf(new TupleKey(id));
+
+    /// <summary>Returns the entries of <see cref="ByPlace"/> for a sequence or a series.</summary>
+    public KeyRange LineOf(JobKey key) => ByPlace.Schema.KeysOf(new(key.Text), partition: default);
 
     /// <summary>Returns a recent definition; null if the queue doesn't exist.</summary>
     public async ValueTask<DefinitionLease?> FindAsync(TableCatalog catalog, CancellationToken cancellation) =>
         catalog.FindRecent(Jobs.Name) ?? await catalog.ReadLatestAsync(Jobs.Name, cancellation).ConfigureAwait(false);
 
     /// <summary>Returns a recent definition, and creates the queue if need be.</summary>
-    /// <param name="needsFormat2">True to shut out older programs first, which takes one lease.</param>
+    /// <param name="needsLines">True to add <see cref="ByPlace"/> if the queue lacks it, which takes one lease.</param>
     public async ValueTask<DefinitionLease> CreateAsync(
         TableCatalog catalog,
-        bool needsFormat2,
+        bool needsLines,
         CancellationToken cancellation
     )
     {
-        var index = BySequence.Schema;
-        if (needsFormat2 && catalog.FindRecent(Jobs.Name)?.Definition.FindComplete(index.Name) is null)
-        {
-            await catalog.EditAsync(editor => editor.Tables.AddEmptyAsync(index), cancellation).ConfigureAwait(false);
-            await catalog.ReadLatestAsync(Jobs.Name, cancellation).ConfigureAwait(false);
-        }
-
+        var lease = await catalog.OpenAsync(Jobs.Schema, cancellation).ConfigureAwait(false);
+        if (!needsLines || lease.Definition.FindComplete(ByPlace.Name) is not null)
+            return lease;
+        await catalog
+            .EditAsync(editor => editor.Indexes.AddEmptyAsync(ByPlace.Schema), cancellation)
+            .ConfigureAwait(false);
+        await catalog.ReadLatestAsync(Jobs.Name, cancellation).ConfigureAwait(false);
         return await catalog.OpenAsync(Jobs.Schema, cancellation).ConfigureAwait(false);
     }
 
     /// <summary>Makes the transaction a writer of the table, which it creates if need be.</summary>
-    /// <inheritdoc cref="CreateAsync" path="/param"/>
-    public async Task OpenAsync(ITransaction transaction, bool needsFormat2, CancellationToken cancellation)
+    public Task OpenAsync(ITransaction transaction, CancellationToken cancellation)
     {
         var tables = TableTransaction.Of(transaction);
-        await CreateAsync(tables.Catalog, needsFormat2, cancellation).ConfigureAwait(false);
-        await tables.WriteAsync(CheckAsync, cancellation).ConfigureAwait(false);
+        return tables.WriteAsync(
+            _ => tables.OpenAsync(Jobs.Schema, isDeletion: false, cancellation).AsTask(),
+            cancellation
+        );
+    }
 
-        async Task CheckAsync(WritePlan plan)
-        {
-            var rules = await tables.OpenAsync(Jobs.Schema, isDeletion: false, cancellation).ConfigureAwait(false);
-            if (needsFormat2 && rules.Indexes.FindReady(BySequence.Schema) is null)
-                throw tables.Transaction.Fail(TableTransaction.DefinitionHasChanged(Jobs.Name));
-        }
+    /// <returns>The job of each id; null if it has none.</returns>
+    public async Task<List<StoredJob?>> ReadAsync(
+        ITransactionalReader reader,
+        List<string> ids,
+        CancellationToken cancellation
+    )
+    {
+        var values = await reader.BatchGetAsync(ids.ConvertAll(RecordOf), cancellation).ConfigureAwait(false);
+        var rows = Jobs.Schema.ReadAll(ids.ConvertAll(id => new TupleKey(id)), values, reader.Serializer);
+        return rows.ConvertAll(row => row is null ? null : new StoredJob(row));
     }
 
     /// <summary>
-    /// Locks the jobs of entries of <see cref="ByState"/> in a pessimistic transaction, and skips those that another
-    /// has locked. It also mends what a direct write has broken.
+    /// Locks the jobs of entries of <see cref="ByState"/>, and skips those for which a pessimistic transaction would
+    /// wait. It also mends what a direct write has broken.
     /// </summary>
-    public async Task<List<JobRecord>> LockAvailableAsync(
+    public async Task<List<StoredJob>> LockAvailableAsync(
         ITransaction transaction,
         List<StoredEntry> entries,
         CancellationToken cancellation
     )
     {
-        var jobs = new List<JobRecord>();
-        var keys = entries.ConvertAll(entry => Jobs.Schema.StoredKeyOf(entry.Owner));
-        IReadOnlyList<byte[]?> values;
-        try
-        {
-            values = await transaction.LockAsync(keys, TimeSpan.Zero, cancellation).ConfigureAwait(false);
-        }
-        catch (LockTimeoutException)
-        {
-            foreach (var entry in entries.Count > 1 ? entries : [])
-                jobs.AddRange(await LockAvailableAsync(transaction, [entry], cancellation).ConfigureAwait(false));
-            return jobs;
-        }
-
-        foreach (var (entry, value) in entries.Zip(values))
+        var jobs = new List<StoredJob>(entries.Count);
+        var locked = await transaction
+            .LockEachAsync(entries, entry => Jobs.Schema.StoredKeyOf(entry.Owner), skipsLocked: true, cancellation)
+            .ConfigureAwait(false);
+        foreach (var (entry, value) in locked)
         {
             var row = value is null
                 ? null
-                : await ReadAsync(transaction, entry, value, cancellation).ConfigureAwait(false);
+                : await ReadOrBuryAsync(transaction, entry, value, cancellation).ConfigureAwait(false);
             if (row is not null)
-                jobs.Add((JobRecord)row.Record);
+                jobs.Add(new StoredJob(row));
             else
                 await transaction.DeleteAsync(entry.Pair.Key, cancellation).ConfigureAwait(false);
         }
@@ -147,17 +186,36 @@ internal sealed class QueueTable
         return jobs;
     }
 
+    /// <summary>Changes the records of distinct ids, with their entries.</summary>
+    public Task WriteAsync(ITransaction transaction, List<JobWrite> writes, CancellationToken cancellation)
+    {
+        var tables = TableTransaction.Of(transaction);
+        return writes.Count == 0 ? Task.CompletedTask : tables.WriteAsync(PlanAsync, cancellation);
+
+        async Task PlanAsync(WritePlan plan)
+        {
+            var rows = writes.ConvertAll(write => (write.Before?.Row, RowOf(write.After)));
+            var indexes = await plan.ReplaceAsync(Jobs.Schema, rows).ConfigureAwait(false);
+            // The transaction may have written the queue before its first sequence added the index.
+            if (indexes.FindReady(ByPlace.Schema) is null && writes.Exists(write => write.After?.Places is [_, ..]))
+                throw tables.Transaction.Fail(TableTransaction.DefinitionHasChanged(Jobs.Name));
+        }
+
+        static Row? RowOf(JobRecord? job) =>
+            job is null ? null : new Row(new TupleKey(job.Id), job, JobRecord.Serializer.Serialize(job));
+    }
+
     private static IEnumerable<(int, DateTimeOffset, int)> StatesOf(JobRecord job) =>
         job.Next is { } next
             ?
             [
-                ((int)job.State, job.LeaseEnd ?? job.Due, job.Value.Length + next.Value.Length),
+                ((int)job.State, job.HeldUntil ?? job.Due, job.Value.Length + next.Value.Length),
                 ((int)JobState.Blocked, next.Due, 0),
             ]
-            : [((int)job.State, job.LeaseEnd ?? job.Due, job.Value.Length)];
+            : [((int)job.State, job.HeldUntil ?? job.Due, job.Value.Length)];
 
     /// <summary>Returns the record of an entry; null if it has another. What is no job becomes a dead letter.</summary>
-    private async Task<Row?> ReadAsync(
+    private async ValueTask<Row?> ReadOrBuryAsync(
         ITransaction transaction,
         StoredEntry entry,
         byte[] value,
@@ -170,13 +228,12 @@ internal sealed class QueueTable
         }
         catch (Exception e) when (e is UnreadableValueException or InvalidOperationException)
         {
-            var letter = new JobRecord(entry.Owner.Get<string>(0), TimeOf(entry), value)
+            var letter = new JobRecord(IdOf(entry), TimeOf(entry), value)
             {
                 State = JobState.Dead,
                 Error = $"its record was written directly, and is no job: {e.InnerException?.Message}",
             };
-            await transaction.DeleteAsync(Jobs.Schema.StoredKeyOf(entry.Owner), cancellation).ConfigureAwait(false);
-            await Jobs.PutAsync(transaction, letter, cancellation).ConfigureAwait(false);
+            await WriteAsync(transaction, [new(Before: null, letter)], cancellation).ConfigureAwait(false);
             return null;
         }
     }

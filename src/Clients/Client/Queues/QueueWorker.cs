@@ -7,7 +7,7 @@ using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Client.Queues;
 
-/// <summary>Claims a queue's jobs for its free slots, and fails those whose workers have died.</summary>
+/// <summary>Claims a queue's jobs for its free slots, and does the queue's upkeep.</summary>
 internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IBackgroundLoop
 {
     /// <summary>How often a worker with free slots looks for jobs, at most. Without a watch, it polls so.</summary>
@@ -18,7 +18,18 @@ internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IB
 
     private static readonly TimeSpan _pauseAfterError = TimeSpan.FromSeconds(1);
 
+    /// <summary>How long claims take locks after a conflict, which shows that others want the same jobs.</summary>
+    private static readonly TimeSpan _contentionMemory = TimeSpan.FromSeconds(10);
+
     private readonly SemaphoreSlim _freeSlots = new(worker.Options.Concurrency);
+
+    /// <summary>
+    /// For jobs whose handlers have returned, so that claims overlap with completions: a batch that is being committed,
+    /// and the next one.
+    /// </summary>
+    private readonly SemaphoreSlim _endingSlots = new((int)Math.Min(2L * worker.Options.Concurrency, int.MaxValue));
+
+    private readonly QueueSweeper _sweeper = new(worker.Store.Table, worker.Transactions);
     private readonly ConcurrentDictionary<Task, bool> _attempts = [];
 
     /// <summary>The number of handlers that run on after their attempts.</summary>
@@ -27,14 +38,20 @@ internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IB
     /// <summary>The attempt of the last job that may kill the process.</summary>
     private Task _suspect = Task.CompletedTask;
 
+    /// <summary>The worker's time at the last conflict of a claim; null if none.</summary>
+    private long? _conflictAt;
+
     public async Task RunAsync(CancellationToken stopping)
     {
         QueueMonitor.Of(TableCatalog.Of(worker.Transactions)).Add(worker.Store.Table);
         var waiting = worker.Store.Table.ByState.Schema.KeysOf(QueueTable.All(JobState.Waiting), partition: default);
         using var changes = new ChangeSignal(client, waiting, worker.Time);
+        using var arrivals = new ChangeSignal(client, KeyRange.Prefix(worker.Store.Table.Arrivals), worker.Time);
         await Task.WhenAll(
                 RepeatAsync("claim jobs", () => DispatchAsync(changes, stopping), stopping),
-                RepeatAsync("look for abandoned jobs", () => RecoverAsync(stopping), stopping)
+                RepeatAsync("advance the sequences", () => AdmitAsync(arrivals, stopping), stopping),
+                RepeatAsync("look for abandoned jobs", () => RescueAsync(stopping), stopping),
+                RepeatAsync("delete the ended holds", () => SweepAsync(stopping), stopping)
             )
             .ConfigureAwait(false);
         await Task.WhenAll(_attempts.Keys).ConfigureAwait(false);
@@ -61,12 +78,14 @@ internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IB
             var claiming = new JobClaim(worker.Store.Table, worker.Options.LeaseDuration, stopping)
             {
                 HasSuspect = !_suspect.IsCompleted,
+                IsOptimistic = _conflictAt is not { } last || worker.Time.GetElapsedTime(last) > _contentionMemory,
             };
-            claim = await claiming.RunAsync(worker.Transactions, _freeSlots.CurrentCount).ConfigureAwait(false);
+            claim = await claiming.RunAsync(worker.Transactions, () => _freeSlots.CurrentCount).ConfigureAwait(false);
         }
         catch (TxnRetryableException)
         {
             // The next claim has a newer snapshot.
+            _conflictAt = worker.Time.GetTimestamp();
             return;
         }
 
@@ -86,40 +105,59 @@ internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IB
         _attempts[running] = true;
         if (job.IsSuspect)
             _suspect = running;
+        await Task.WhenAny(running, attempt.Returned).ConfigureAwait(false);
+        var slots = _freeSlots;
+        if (!running.IsCompleted && _endingSlots.Wait(0, CancellationToken.None))
+        {
+            _freeSlots.Release();
+            slots = _endingSlots;
+        }
+
         await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _attempts.TryRemove(running, out _);
         if (running.Exception is { } error)
             worker.Log.StepFailed($"run job {job.Id}", worker.Store.Name, error.Message);
         if (attempt.Handling.IsCompleted)
-            _freeSlots.Release();
+            slots.Release();
         else
-            await AwaitAbandonedAsync(attempt.Handling).ConfigureAwait(false);
+            await AwaitAbandonedAsync(attempt.Handling, slots).ConfigureAwait(false);
     }
 
     /// <summary>Gives a handler's slot to another job, unless so many hang that they could fill the memory.</summary>
-    private async Task AwaitAbandonedAsync(Task handling)
+    private async Task AwaitAbandonedAsync(Task handling, SemaphoreSlim slots)
     {
         var keepsSlot = Interlocked.Increment(ref _abandoned) > worker.Options.Concurrency;
         if (keepsSlot)
             worker.Log.TooManyAbandoned(worker.Store.Name);
         else
-            _freeSlots.Release();
+            slots.Release();
         await handling.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         Interlocked.Decrement(ref _abandoned);
         if (keepsSlot)
-            _freeSlots.Release();
+            slots.Release();
     }
 
-    private async Task RecoverAsync(CancellationToken stopping)
+    private async Task AdmitAsync(ChangeSignal arrivals, CancellationToken stopping)
     {
-        await worker
-            .Store.ChangeOverdueAsync(worker.Transactions, JobState.Running, Fail, stopping, Report)
+        var isDone = await worker.Store.Keys.AdmitArrivalsAsync(worker.Transactions, stopping).ConfigureAwait(false);
+        await arrivals
+            .WaitAsync(_shortestPause, isDone ? _longestPause : JobClaim.PollInterval, stopping)
             .ConfigureAwait(false);
+    }
+
+    private async Task RescueAsync(CancellationToken stopping)
+    {
+        await foreach (var job in worker.Store.RescueAsync(worker.Transactions, Fail, stopping).ConfigureAwait(false))
+            worker.LogFailure(job, new TimeoutException(JobRecord.LeaseEnded));
         await Task.Delay(worker.Options.RenewalInterval, worker.Time, stopping).ConfigureAwait(false);
 
-        JobEvent Fail(JobRecord job, ulong now) =>
+        JobEvent.Fail Fail(JobRecord job, ulong now) =>
             worker.FailureOf(job, JobRecord.LeaseEnded, QueueClock.Now(worker.Transactions, now));
+    }
 
-        void Report(JobRecord job) => worker.LogFailure(job, new TimeoutException(JobRecord.LeaseEnded));
+    private async Task SweepAsync(CancellationToken stopping)
+    {
+        await _sweeper.RunAsync(stopping).ConfigureAwait(false);
+        await Task.Delay(worker.Options.RenewalInterval, worker.Time, stopping).ConfigureAwait(false);
     }
 }

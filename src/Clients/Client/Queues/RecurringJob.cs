@@ -53,7 +53,9 @@ internal sealed class RecurringJob<T>(TikvQueue<T> queue, string name, string cr
         if (due <= now && !await IsUntouchedAsync(transaction, lastId, state, cancellation).ConfigureAwait(false))
         {
             lastId = $"{name}@{due.Value.UtcDateTime:s}Z";
-            await queue.EnqueueAsync(transaction, job, new() { Id = lastId }, cancellation).ConfigureAwait(false);
+            await queue
+                .EnqueueAsync(transaction, job, new() { Id = lastId, Series = name }, cancellation)
+                .ConfigureAwait(false);
             var added = await table.Jobs.GetAsync(transaction, lastId, cancellation).ConfigureAwait(false);
             state = state with { LastJobDue = added!.Due };
         }
@@ -67,7 +69,7 @@ internal sealed class RecurringJob<T>(TikvQueue<T> queue, string name, string cr
 
         async Task PutAsync(TupleKey key, TikvBytes content)
         {
-            await table.OpenAsync(transaction, needsFormat2: false, cancellation).ConfigureAwait(false);
+            await table.OpenAsync(transaction, cancellation).ConfigureAwait(false);
             await transaction.PutAsync(key, content, cancellation).ConfigureAwait(false);
         }
     }
@@ -81,7 +83,13 @@ internal sealed class RecurringJob<T>(TikvQueue<T> queue, string name, string cr
     )
     {
         var last = await queue.Store.Table.Jobs.GetAsync(transaction, id, cancellation).ConfigureAwait(false);
-        return last is { State: JobState.Waiting, Attempts: 0 } && last.Due == state.LastJobDue;
+        if (last is not { State: JobState.Waiting or JobState.Blocked, Attempts: 0 } || last.Due != state.LastJobDue)
+            return false;
+        // A program that knows no series leaves its line blocked. The claim of a further job advances it.
+        var first = await queue
+            .Store.Keys.FindFirstAsync(transaction, JobKey.OfSeries(name), cancellation)
+            .ConfigureAwait(false);
+        return first?.Job.State != JobState.Blocked;
     }
 
     /// <summary>

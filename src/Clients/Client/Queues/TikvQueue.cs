@@ -62,7 +62,7 @@ public sealed class TikvQueue<T>
         if (_class.Values.Codec.Newest == 0)
             return;
         var catalog = TableCatalog.Of(transactions);
-        await Store.Table.CreateAsync(catalog, needsFormat2: false, cancellationToken).ConfigureAwait(false);
+        await Store.Table.CreateAsync(catalog, needsLines: false, cancellationToken).ConfigureAwait(false);
         await _class.ActivateAsync(catalog, cancellationToken).ConfigureAwait(false);
     }
 
@@ -86,6 +86,8 @@ public sealed class TikvQueue<T>
             throw new InvalidRequestException($"the id of a job must have 1 to {MaxIdLength} characters");
         if (options?.Sequence is { Length: 0 or > MaxIdLength })
             throw new InvalidRequestException($"the sequence of a job must have 1 to {MaxIdLength} characters");
+        if (options?.Sequence is { } sequence && JobKey.IsReserved(sequence))
+            throw new InvalidRequestException("this sequence is reserved: don't begin its name with a null character");
         if (
             options is { Replace: true, Id: null }
             || (options is { Sequence: null } && options.Interval != TimeSpan.Zero)
@@ -105,13 +107,14 @@ public sealed class TikvQueue<T>
         QueueMonitor.Of(tables.Catalog).Add(Store.Table);
         var isAdded = await QueueTelemetry.SendAsync(Name, AddAsync).ConfigureAwait(false);
         if (isAdded && QueueTelemetry.CountsSent)
-            tables.AfterCommit(Store.Table.Jobs.Schema.StoredKeyOf(new(id)), () => QueueTelemetry.CountSent(Name));
+            tables.AfterCommit(Store.Table.RecordOf(id), () => QueueTelemetry.CountSent(Name));
         return isAdded;
 
         async Task<bool> AddAsync()
         {
+            var needsLines = (options?.Sequence ?? options?.Series) is not null;
             var lease = await Store
-                .Table.CreateAsync(tables.Catalog, needsFormat2: options?.Sequence is not null, cancellationToken)
+                .Table.CreateAsync(tables.Catalog, needsLines, cancellationToken)
                 .ConfigureAwait(false);
             var value = await _class
                 .EncodeAsync(tables.Catalog, lease, job, payload, cancellationToken)
@@ -127,6 +130,7 @@ public sealed class TikvQueue<T>
                 Order = options?.Sequence is null
                     ? 0
                     : await QueueClock.NextOrderAsync(transaction, cancellationToken).ConfigureAwait(false),
+                Series = options?.Series,
                 Interval = QueueClock.Clamp(options?.Interval ?? default),
             };
             return await Store.AddAsync(transaction, record, cancellationToken).ConfigureAwait(false);
@@ -155,7 +159,10 @@ public sealed class TikvQueue<T>
         CancellationToken cancellationToken = default
     ) => RescheduleAsync(transaction, id, new JobOptions { At = at }, cancellationToken);
 
-    /// <summary>Deletes the jobs of an id, or a dead letter. The worker of a running one loses it.</summary>
+    /// <summary>
+    /// Deletes the jobs of an id, or a dead letter. The worker of a running one loses it, and later jobs of its id or
+    /// sequence wait for the end of that attempt.
+    /// </summary>
     /// <returns>False if there is no such job.</returns>
     public Task<bool> CancelAsync(ITransaction transaction, string id, CancellationToken cancellationToken = default) =>
         Store.ApplyAsync(transaction, id, new JobEvent.Cancel(), cancellationToken);
@@ -210,9 +217,10 @@ public sealed class TikvQueue<T>
         var attempts = 0;
         while (attempts < limit)
         {
+            await Store.Keys.AdmitArrivalsAsync(transactions, cancellationToken).ConfigureAwait(false);
             var claimedAt = worker.Time.GetTimestamp();
             var claiming = new JobClaim(Store.Table, options.LeaseDuration, cancellationToken) { IgnoresTime = true };
-            var claim = await claiming.RunAsync(transactions, limit: 1).ConfigureAwait(false);
+            var claim = await claiming.RunAsync(transactions, () => 1).ConfigureAwait(false);
             if (claim is not { UntilNext: { } pause, IsPaused: false })
                 break;
             await Task.Delay(pause, worker.Time, cancellationToken).ConfigureAwait(false);
@@ -275,6 +283,8 @@ public sealed class TikvQueue<T>
     )
     {
         var due = await QueueClock.DueAsync(transaction, time, cancellation).ConfigureAwait(false);
-        return await Store.RescheduleAsync(transaction, id, due, cancellation).ConfigureAwait(false);
+        return await Store
+            .ApplyAsync(transaction, id, now => new JobEvent.Reschedule(due, now), cancellation)
+            .ConfigureAwait(false);
     }
 }

@@ -59,8 +59,8 @@ public static class TikvQueueServices
 
     /// <summary>
     /// Enqueues a job at each occurrence of a schedule while the application runs, once across all its instances.
-    /// Occurrences that no instance was running for, or no worker, become one job. A changed expression applies from
-    /// the start of its first instance on.
+    /// Its jobs never overlap. Occurrences that find one running, no instance or no worker become one job. A changed
+    /// expression applies from the start of its first instance on.
     /// </summary>
     /// <param name="name">Identifies the schedule in its queue. A job's id is this name, an @ and its time.</param>
     /// <param name="cron">Minute, hour, day of the month, month and day of the week, or seconds and those five.</param>

@@ -5,7 +5,7 @@ public sealed record TikvWorkerOptions
 {
     private static readonly TimeSpan _maxBackoff = TimeSpan.FromHours(1);
 
-    /// <summary>How many jobs this process runs at once. The default is four for each core.</summary>
+    /// <summary>How many handlers this process runs at once. The default is four for each core.</summary>
     public int Concurrency { get; set; } = 4 * Environment.ProcessorCount;
 
     /// <summary>The number of failures after which a job becomes a dead letter.</summary>

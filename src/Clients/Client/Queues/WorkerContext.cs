@@ -13,7 +13,7 @@ internal sealed record WorkerContext(
     ILogger Log
 )
 {
-    public JobCompleter Completer { get; } = new(Transactions, Store.Table);
+    public JobCompleter Completer { get; } = new(Transactions, Store);
 
     public TimeProvider Time { get; } = ReaderHandle.Open(Transactions).Context.Time;
 

@@ -27,20 +27,6 @@ internal sealed class TableCreator(DefinitionEditor editor, ITransaction transac
     }
 
     /// <summary>
-    /// Adds an index for which no record has entries yet, unless it exists. Creates its table if need be.
-    /// </summary>
-    public async Task AddEmptyAsync(IndexSchema index)
-    {
-        var stored = await editor.ReadAsync(index.Table.Name).ConfigureAwait(false);
-        if (stored is null)
-            await CreateAsync([index.Table], migrated: null).ConfigureAwait(false);
-        if (stored?.FindComplete(index.Name) is null)
-            await editor
-                .Indexes.AddAsync(index, stored is null ? IndexState.Ready : IndexState.New)
-                .ConfigureAwait(false);
-    }
-
-    /// <summary>
     /// Gives new definitions to those of the tables that have lost theirs. Their indexes have to be built.
     /// </summary>
     public async Task AdoptAsync(List<TableSchema> tables)

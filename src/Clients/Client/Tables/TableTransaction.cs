@@ -16,6 +16,7 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
     private readonly HashSet<(IndexSchema Reference, TupleKey Key)> _deletedParents = [];
     private readonly List<IndexEntry> _changed = [];
     private List<(TikvBytes Key, Action Action)>? _afterCommit;
+    private object? _layer;
 
     /// <summary>Raised with the stored key and the value of an indexed record, before a write changes it.</summary>
     public event Action<TikvBytes, byte[]>? Replacing;
@@ -23,9 +24,6 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
     public TableCatalog Catalog { get; } = TableCatalog.Of(transaction);
 
     public ILayeredTransaction Transaction => transaction;
-
-    /// <summary>What the layer above tables keeps in the transaction; null if nothing.</summary>
-    public object? Note { get; set; }
 
     public ulong LeaseEnd
     {
@@ -41,6 +39,17 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
     public static TableTransaction Of(ITransaction transaction) =>
         ReaderHandle.Open(transaction).Transaction?.GetLayer(static own => new TableTransaction(own))
         ?? throw new InvalidRequestException($"the Handle of the {transaction.GetType().Name} is no transaction's");
+
+    /// <summary>Returns what the layer above tables keeps in the transaction.</summary>
+    public T GetLayer<T>(Func<TableTransaction, T> create)
+        where T : class
+    {
+        lock (_gate)
+        {
+            _layer ??= create(this);
+            return (T)_layer;
+        }
+    }
 
     /// <summary>Waits for earlier calls. Disposing of the result lets the next one run.</summary>
     public ValueTask<IDisposable?> EnterAsync(CancellationToken cancellation) =>

@@ -78,35 +78,29 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
             }
         }
 
-        // These come after all deletions, so that one record can take over the unique value of another.
-        await SpareForeignEntriesAsync().ConfigureAwait(false);
-        List<IndexEntry>? references = null;
-        foreach (var (entry, record) in added)
-        {
-            if (entry.IsTooLong)
-                throw new InvalidRequestException(entry.TooLongError);
-            Add(new KeyWrite(entry.IsUnique ? Op.Insert : Op.Put, entry.Key, entry.ToStoredValue(record)));
-            // A parent may be one of the rows.
-            if (entry.ParentKey is { } parent && (!_writes.ContainsKey(parent) || Deletes(parent)))
-                (references ??= []).Add(entry);
-        }
-
-        if (references is not null)
-            await RequireParentsAsync([.. references.DistinctBy(entry => (entry.Index, entry.Value))])
-                .ConfigureAwait(false);
+        await AddEntriesAsync(added).ConfigureAwait(false);
         return values;
     }
 
-    /// <summary>Gives records other stored values with the same meaning, and so with the same entries.</summary>
-    public async Task RewriteAsync(TableSchema table, List<Row> rows, Func<Row, byte[]> rewrite)
+    /// <summary>
+    /// Changes distinct records that the caller has read, to values that it has encoded. It deletes no children.
+    /// </summary>
+    /// <param name="changes">A row is null if the record is absent.</param>
+    /// <returns>The indexes that it has maintained.</returns>
+    public async Task<IndexMap> ReplaceAsync(TableSchema table, List<(Row? Before, Row? After)> changes)
     {
-        var rules = await tables.OpenAsync(table, isDeletion: false, cancellation).ConfigureAwait(false);
-        foreach (var row in rows)
+        var isDeletion = changes.TrueForAll(change => change.After is null);
+        var rules = await tables.OpenAsync(table, isDeletion, cancellation).ConfigureAwait(false);
+        var added = new List<AddedEntry>();
+        foreach (var (before, after) in changes)
         {
-            var rewritten = row with { Value = rewrite(row) };
-            Add(new KeyWrite(Op.Put, table.StoredKeyOf(row.Key), rewritten.Value));
-            ChangeEntries(rules.Indexes, row, rewritten, added: []);
+            var key = table.StoredKeyOf((after ?? before)!.Key);
+            Add(after is null ? new KeyWrite(Op.Del, key) : new KeyWrite(Op.Put, key, after.Value));
+            ChangeEntries(rules.Indexes, before, after, added);
         }
+
+        await AddEntriesAsync(added).ConfigureAwait(false);
+        return rules.Indexes;
     }
 
     /// <summary>Deletes records with their entries, but not their children.</summary>
@@ -201,6 +195,26 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
             .GetMappedAsync(table.StoredKeyOf(key), mapping: null, cancellation)
             .ConfigureAwait(false);
         return [table.Read(key, found, _transaction.Serializer)];
+    }
+
+    /// <summary>These come after all deletions, so that one record can take over the unique value of another.</summary>
+    private async ValueTask AddEntriesAsync(List<AddedEntry> added)
+    {
+        await SpareForeignEntriesAsync().ConfigureAwait(false);
+        List<IndexEntry>? references = null;
+        foreach (var (entry, record) in added)
+        {
+            if (entry.IsTooLong)
+                throw new InvalidRequestException(entry.TooLongError);
+            Add(new KeyWrite(entry.IsUnique ? Op.Insert : Op.Put, entry.Key, entry.ToStoredValue(record)));
+            // A parent may be one of the rows.
+            if (entry.ParentKey is { } parent && (!_writes.ContainsKey(parent) || Deletes(parent)))
+                (references ??= []).Add(entry);
+        }
+
+        if (references is not null)
+            await RequireParentsAsync([.. references.DistinctBy(entry => (entry.Index, entry.Value))])
+                .ConfigureAwait(false);
     }
 
     private void Add(KeyWrite write)

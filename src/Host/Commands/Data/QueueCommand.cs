@@ -81,7 +81,7 @@ internal static class QueueCommand
     }
 
     private static string[] RowOf(QueueSummary queue) =>
-        queue.Status is not { } status
+        queue.Status?.AsListed() is not { } status
             ? [StoredTable.Escape(queue.Name), "unreadable"]
             :
             [
@@ -89,9 +89,8 @@ internal static class QueueCommand
                 status.IsPaused ? "paused" : "active",
                 QueueSummary.TextOf(status.Backlog),
                 status.OldestDue is { } age ? $"{(long)age.TotalSeconds} s" : "",
-                .. new[] { status.Running, status.Scheduled, status.Blocked, status.DeadLetters }.Select(
-                    QueueSummary.TextOf
-                ),
+                QueueSummary.TextOfRunning(status),
+                .. new[] { status.Scheduled, status.Blocked, status.DeadLetters }.Select(QueueSummary.TextOf),
             ];
 
     private static void WriteProperties(Utf8JsonWriter json, QueueSummary queue)
@@ -102,6 +101,7 @@ internal static class QueueCommand
             return;
         json.WriteBoolean("paused", status.IsPaused);
         json.WriteNumber("backlog", status.Backlog);
+        json.WriteNumber("backlogOfDeadWorkers", status.Abandoned);
         json.WriteNumber("oldestDueMs", (long)(status.OldestDue?.TotalMilliseconds ?? 0));
         json.WriteNumber("running", status.Running);
         json.WriteNumber("oldestRunningMs", (long)(status.OldestRunning?.TotalMilliseconds ?? 0));

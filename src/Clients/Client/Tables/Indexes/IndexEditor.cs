@@ -14,6 +14,13 @@ internal sealed class IndexEditor(DefinitionEditor editor, ITransaction transact
             ? await AddAsync(index, IndexState.Announced).ConfigureAwait(false)
             : null;
 
+    /// <summary>Adds an index for which no record has entries yet, unless it exists.</summary>
+    public async Task AddEmptyAsync(IndexSchema index)
+    {
+        if ((await editor.ReadUsableAsync(index.Table.Name).ConfigureAwait(false)).FindComplete(index.Name) is null)
+            await AddAsync(index, IndexState.New).ConfigureAwait(false);
+    }
+
     /// <summary>Changes an index's state, unless another program has done so since it was seen.</summary>
     /// <param name="next">Null removes the index.</param>
     public async Task AdvanceAsync(string table, string index, IndexDefinition seen, IndexState? next)

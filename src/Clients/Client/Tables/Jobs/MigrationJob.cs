@@ -104,12 +104,15 @@ internal sealed class MigrationJob(TableJob job, TableSchema table)
         var rows = table.ReadAll(older, transaction.Serializer).ToList();
         await TableTransaction
             .Of(transaction)
-            .WriteAsync(plan => plan.RewriteAsync(table, rows, Upgrade), job.Cancellation)
+            .WriteAsync(plan => plan.ReplaceAsync(table, rows.ConvertAll(Upgrade)), job.Cancellation)
             .ConfigureAwait(false);
         return new TableReport { Records = rows.Count };
 
-        byte[] Upgrade(Row row) =>
-            RecordCodec.Mark(Newest, table.Codec.Upgrade(row.Value, Newest, transaction.Serializer));
+        (Row?, Row?) Upgrade(Row row)
+        {
+            var value = RecordCodec.Mark(Newest, table.Codec.Upgrade(row.Value, Newest, transaction.Serializer));
+            return (row, row with { Value = value });
+        }
     }
 
     /// <summary>Finds a record that the program cannot read or index, before anything changes.</summary>
