@@ -20,7 +20,7 @@ internal sealed class QueueStore
 
     public static TransactionOptions Pessimistic { get; } = TransactionOptions.Internal with { Pessimistic = true };
 
-    /// <summary>For a batch, which must not wait because one of its jobs is locked.</summary>
+    /// <summary>Makes a commit fail at once if a job is locked, so that the rest of its batch need not wait.</summary>
     public static TransactionOptions Yielding { get; } = TransactionOptions.Internal with { YieldsToLocks = true };
 
     public string Name => Table.Name;
@@ -187,12 +187,8 @@ internal sealed class QueueStore
         var own = QueueTransaction.Of(transaction);
         var before = (await Table.ReadAsync(transaction, [id], cancellation).ConfigureAwait(false))[0];
         var job = before?.Job;
-        if (
-            job is null
-            && happening is JobEvent.Reschedule later
-            && own.Completed is var (queue, completed)
-            && (queue, completed.Id) == (Name, id)
-        )
+        var completed = own.Completed?.Queue == Name ? own.Completed?.Job : null;
+        if (job is null && happening is JobEvent.Reschedule later && completed?.Id == id)
             happening = new JobEvent.Enqueue(JobTransitions.Repeat(completed, later));
         if (JobTransitions.Apply(job, happening) is not { } change)
             return false;

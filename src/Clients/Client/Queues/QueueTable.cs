@@ -22,7 +22,7 @@ internal sealed class QueueTable
     /// <summary>A claim writes three keys for each job, and a commit in one phase has at most 4,096.</summary>
     public const int MaxBatchJobs = 1024;
 
-    /// <summary>For transactions that need further requests for each job, while they have it locked.</summary>
+    /// <summary>The most jobs in a transaction that sends requests for each, while it has all locked.</summary>
     public const int SmallBatchJobs = 64;
 
     /// <summary>An estimate of what a claim writes for a job, beside its value.</summary>

@@ -24,8 +24,8 @@ internal sealed class QueueWorker(ITikvClient client, WorkerContext worker) : IB
     private readonly SemaphoreSlim _freeSlots = new(worker.Options.Concurrency);
 
     /// <summary>
-    /// For jobs whose handlers have returned, so that claims overlap with completions: a batch that is being committed,
-    /// and the next one.
+    /// A job moves to one of these slots when its handler returns, so the next claim need not wait for its completion.
+    /// They have room for the batch that is being committed, and for the next one.
     /// </summary>
     private readonly SemaphoreSlim _endingSlots = new((int)Math.Min(2L * worker.Options.Concurrency, int.MaxValue));
 

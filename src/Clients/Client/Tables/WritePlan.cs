@@ -197,7 +197,7 @@ internal sealed class WritePlan(TableTransaction tables, CancellationToken cance
         return [table.Read(key, found, _transaction.Serializer)];
     }
 
-    /// <summary>These come after all deletions, so that one record can take over the unique value of another.</summary>
+    /// <summary>Adds entries. Call it after all deletions, so that a record can take another's unique value.</summary>
     private async ValueTask AddEntriesAsync(List<AddedEntry> added)
     {
         await SpareForeignEntriesAsync().ConfigureAwait(false);
