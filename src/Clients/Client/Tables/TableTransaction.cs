@@ -196,12 +196,16 @@ internal sealed class TableTransaction(ILayeredTransaction transaction) : ITrans
             _changed.Add(entry);
     }
 
-    public TikvBytes OriginOf(TikvBytes key)
+    public Dictionary<TikvBytes, TikvBytes> FindOrigins()
     {
+        var origins = new Dictionary<TikvBytes, TikvBytes>();
         lock (_gate)
-            return _changed.FindLast(entry => entry.Key == key) is { Index: { } index, Owner: var owner }
-                ? index.Table.StoredKeyOf(owner)
-                : key;
+        {
+            foreach (var entry in _changed)
+                origins[entry.Key] = entry.Index.Table.StoredKeyOf(entry.Owner);
+        }
+
+        return origins;
     }
 
     /// <summary>Runs an action after the commit, unless a savepoint has undone the write of a key.</summary>

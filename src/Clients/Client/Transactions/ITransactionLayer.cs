@@ -13,8 +13,8 @@ internal interface ITransactionLayer
     /// <summary>Returns the error in the layer's terms if the key is one of its own; otherwise unchanged.</summary>
     KeyExistsException Explain(KeyExistsException error);
 
-    /// <summary>Returns the key whose change has caused the write of a key; usually the key itself.</summary>
-    TikvBytes OriginOf(TikvBytes key);
+    /// <summary>Maps each key that was written only because another key has changed to that other key.</summary>
+    Dictionary<TikvBytes, TikvBytes> FindOrigins();
 
     /// <summary>Called when the transaction has committed these writes.</summary>
     void NoteCommit(WriteBuffer writes);

@@ -33,14 +33,26 @@ internal sealed class RetryState(TransactionState state)
             UnclaimedQueueKey = null;
     }
 
-    public void NoteConflict(ByteString requestKey, PessimisticLocks? locks)
+    /// <summary>
+    /// Notes a conflict in terms of records, because their index entries change with each commit. A retry that held an
+    /// old entry while it waited for the record would deadlock with the record's owner.
+    /// </summary>
+    /// <param name="origins">See <see cref="ITransactionLayer.FindOrigins"/>.</param>
+    public void NoteConflict(TikvBytes key, Dictionary<TikvBytes, TikvBytes> origins, PessimisticLocks? locks)
     {
+        var keys = state.Context.Keys;
         using (state.Lifetime.Enter())
         {
+            var lost = OriginOf(key);
             var claimed = state.IsPessimistic ? locks?.Order ?? [] : state.Writes.Keys.Select(own => own.RequestKey);
-            var reservable = claimed.Take(RetryPolicy.MaxReservedKeys);
-            Conflict ??= new LostConflict(requestKey, QueueKeyOf(requestKey), ScanOf(requestKey), [.. reservable]);
+            var reservable = claimed
+                .Select(own => OriginOf(keys.ToUserKey(own)))
+                .Distinct()
+                .Take(RetryPolicy.MaxReservedKeys);
+            Conflict ??= new LostConflict(lost, QueueKeyOf(lost), ScanOf(lost), [.. reservable]);
         }
+
+        ByteString OriginOf(TikvBytes written) => keys.ToRequestKey(origins.GetValueOrDefault(written, written).Span);
     }
 
     /// <summary>

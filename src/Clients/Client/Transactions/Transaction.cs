@@ -658,9 +658,7 @@ internal sealed class Transaction : ILayeredTransaction
         if (failure is not WriteConflictException conflict)
             return;
         _layer?.NoteConflict(conflict);
-        // A record's index entries change with each commit, so retries must queue for the record.
-        var origin = _layer?.OriginOf(conflict.Key) ?? conflict.Key;
-        Retry.NoteConflict(_context.Keys.ToRequestKey(origin.Span), _locks.Taken);
+        Retry.NoteConflict(conflict.Key, _layer?.FindOrigins() ?? [], _locks.Taken);
     }
 
     /// <returns>False if the caller must read the key from the snapshot.</returns>
