@@ -117,7 +117,7 @@ public sealed class PersistenceTests(SharedCluster shared)
     public async Task Unknown_outcome_is_a_failure_and_the_next_incarnation_recovers_the_event()
     {
         var client = Intercepted.Wrap(shared.Cluster.Client);
-        client.OnCall = result => result is Task<long[]> write ? LoseAnswerAsync(write) : result;
+        client.OnCall = result => result is Task<bool> write ? LoseAnswerAsync(write) : result;
         await using var app = await Application.StartAsync(akka =>
             akka.AddSetup(new TikvClientSetup(_ => client))
                 .WithTikvPersistence(shared.NewJournal() with { ConnectionString = null })
@@ -125,7 +125,7 @@ public sealed class PersistenceTests(SharedCluster shared)
         await Assert.ThrowsAsync<UndeterminedException>(() => app.Entity("a").PersistAsync("written"));
         Assert.Equal(["written"], await app.Entity("a").RecoveredAsync());
 
-        static async Task<long[]> LoseAnswerAsync(Task write)
+        static async Task<bool> LoseAnswerAsync(Task write)
         {
             await write;
             throw new UndeterminedException("the answer was lost");

@@ -217,6 +217,6 @@ public sealed class EventIndexTests
     private sealed record Process(EventTable Events, EventIndexes Indexes, EventWriter Writer)
     {
         public Task WriteAsync(string id, long n) =>
-            Writer.WriteAsync(id, n - 1, n, [new(n, new EventRow { Tags = { _tag.Tag } })]);
+            Writer.WriteAsync(new Append(id, n - 1, n, [new(n, new EventRow { Tags = { _tag.Tag } })]));
     }
 }

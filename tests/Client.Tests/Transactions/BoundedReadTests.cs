@@ -145,9 +145,11 @@ public sealed class BoundedReadTests : TableTestBase
         {
             var layout = new KeyLayout("akka/");
             var writer = new EventWriter(Client, layout, new EventIndexes(Client, layout), true);
-            await writer.WriteAsync("a", 0, 600, [.. Enumerable.Range(1, 600).Select(number => Event(number, 10))]);
+            await writer.WriteAsync(
+                new Append("a", 0, 600, [.. Enumerable.Range(1, 600).Select(number => Event(number, 10))])
+            );
             for (var number = 601; number <= 606; number++)
-                await writer.WriteAsync("a", number - 1, number, [Event(number, 4_000_000)]);
+                await writer.WriteAsync(new Append("a", number - 1, number, [Event(number, 4_000_000)]));
             using var snapshot = await Client.SnapshotAsync();
             Cluster.SentBytes = 0;
 
@@ -164,8 +166,10 @@ public sealed class BoundedReadTests : TableTestBase
             var layout = new KeyLayout("akka/");
             var indexes = new EventIndexes(Client, layout);
             var writer = new EventWriter(Client, layout, indexes, true);
-            await writer.WriteAsync("a", 0, 600, [.. Enumerable.Range(1, 600).Select(number => Event(number, 10))]);
-            await writer.WriteAsync("a", 600, 602, [Event(601, 4_000_000), Event(602, 4_000_000)]);
+            await writer.WriteAsync(
+                new Append("a", 0, 600, [.. Enumerable.Range(1, 600).Select(number => Event(number, 10))])
+            );
+            await writer.WriteAsync(new Append("a", 600, 602, [Event(601, 4_000_000), Event(602, 4_000_000)]));
             var tag = IndexName.OfTag("tag");
 
             var pointers = await indexes.ReadAsync(tag, 0, await indexes.NumberAsync(tag, default), default);

@@ -43,14 +43,21 @@ internal sealed class PluginClients(ActorSystem system) : IExtension
     {
         if (plugin.GetString("connection-string") is { Length: > 0 } connectionString)
             return Open(connectionString);
-        if (system.Settings.Setup.Get<TikvClientSetup>() is { HasValue: true } setup)
-            return setup.Value.ClientOf(system);
-        return FindService<ITikvClient>()
+        return FindApplicationClient()
             ?? throw new ConfigurationException(
                 "the plugin has no cluster: give it a connection string, or call AddTikvClient, "
                     + "AddTikvNode or WithTikv"
             );
     }
+
+    /// <summary>Returns the application's client; null if it has none, or if the plugin uses that one.</summary>
+    public ITikvClient? FindOtherThan(Config plugin) =>
+        plugin.GetString("connection-string") is { Length: > 0 } ? FindApplicationClient() : null;
+
+    private ITikvClient? FindApplicationClient() =>
+        system.Settings.Setup.Get<TikvClientSetup>() is { HasValue: true } setup
+            ? setup.Value.ClientOf(system)
+            : FindService<ITikvClient>();
 
     private TikvClient Open(string connectionString)
     {

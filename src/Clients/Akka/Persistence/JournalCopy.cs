@@ -170,14 +170,14 @@ public sealed class JournalCopy
         {
             foreach (var run in EventBatching.Of(events, stored => stored.Bytes))
             {
-                await _target.Writer.WriteAsync(id, copied, run[^1].SequenceNr, run).ConfigureAwait(false);
+                await _target.Writer.WriteAsync(new Append(id, copied, run[^1].SequenceNr, run)).ConfigureAwait(false);
                 copied = run[^1].SequenceNr;
                 count += run.Length;
             }
         }
 
         if (copied < highest)
-            await _target.Writer.WriteAsync(id, copied, highest, []).ConfigureAwait(false);
+            await _target.Writer.WriteAsync(new Append(id, copied, highest, [])).ConfigureAwait(false);
         return count;
     }
 

@@ -31,7 +31,6 @@ public sealed class TikvReadJournal
 
     private readonly JournalQueries _live;
     private readonly JournalQueries _current;
-    private readonly bool _listsAllEvents;
 
     private TikvReadJournal(ActorSystem system, Config config)
     {
@@ -43,15 +42,17 @@ public sealed class TikvReadJournal
         var adapters = Akka.Persistence.Persistence.Instance.Apply(system).AdaptersFor(journal);
         _live = new(store, adapters, interval);
         _current = new(store, adapters, null);
-        _listsAllEvents = store.ListsAllEvents;
+        Tables = store;
     }
+
+    internal PluginTables Tables { get; }
 
     internal JournalQueries Live => _live;
 
     internal JournalQueries Current => _current;
 
     private IndexName AllEventsIndex =>
-        _listsAllEvents
+        Tables.ListsAllEvents
             ? IndexName.AllEvents
             : throw new InvalidOperationException(
                 "the journal doesn't list all events, because its option AllEvents (all-events) is off"

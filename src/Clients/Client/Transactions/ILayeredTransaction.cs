@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Transactions;
@@ -37,6 +38,9 @@ internal interface ILayeredTransaction : ITransaction, IClientReader
 {
     bool IsPessimistic { get; }
 
+    /// <summary>Gets the request key of each get, under the transaction's lock; null if nothing does.</summary>
+    Action<ByteString>? OnGet { set; }
+
     /// <summary>Returns the transaction's layer. From now on, a repeated read needs no request.</summary>
     T GetLayer<T>(Func<ILayeredTransaction, T> create)
         where T : ITransactionLayer;
@@ -46,6 +50,14 @@ internal interface ILayeredTransaction : ITransaction, IClientReader
 
     /// <summary>Returns the snapshot, which no longer moves. Reads from it are not validated.</summary>
     Task<ISnapshot> FixSnapshotAsync(CancellationToken cancellationToken);
+
+    /// <summary>
+    /// Reads keys all at once, up to a size limit and without validation. From now on, a repeated read needs no request.
+    /// </summary>
+    Task PrefetchAsync(IEnumerable<ByteString> requestKeys, CancellationToken cancellationToken);
+
+    /// <summary>Gives the commit a deadline, as <see cref="ITransaction.CommitBeforeAsync"/> does.</summary>
+    void LimitCommit(ulong deadline);
 
     /// <inheritdoc cref="WriteBuffer.CheckLimits"/>
     void CheckLimits(int keys, long bytes);

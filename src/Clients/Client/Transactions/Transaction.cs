@@ -28,10 +28,13 @@ internal sealed class Transaction : ILayeredTransaction
     private readonly bool _ignoresAmbientTransaction;
     private readonly bool _yieldsToLocks;
     private readonly bool _mayUseDiskReserve;
+    private readonly bool _isPrepared;
 
     /// <summary>Null until the transaction adds to a counter.</summary>
     private TransactionCounters? _counters;
     private ITransactionLayer? _layer;
+    private Action<ByteString>? _onGet;
+    private ulong _deadline = ulong.MaxValue;
     private bool _hasChanges;
     private bool _requiresCurrentReads;
 
@@ -45,6 +48,7 @@ internal sealed class Transaction : ILayeredTransaction
         _ignoresAmbientTransaction = options is { IgnoresAmbientTransaction: true };
         _yieldsToLocks = options is { YieldsToLocks: true };
         _mayUseDiskReserve = options is { MayUseDiskReserve: true };
+        _isPrepared = options is { IsPrepared: true };
         _lifetime = new TransactionLifetime(this);
         _snapshot = new TransactionSnapshot(context, startTimestamp);
         _writes = new WriteBuffer(context.Options);
@@ -80,6 +84,11 @@ internal sealed class Transaction : ILayeredTransaction
     internal bool BeganInScope { get; init; }
 
     bool ILayeredTransaction.IsPessimistic => _isPessimistic;
+
+    Action<ByteString>? ILayeredTransaction.OnGet
+    {
+        set => _onGet = value;
+    }
 
     TxnContext IClientReader.Context => _context;
 
@@ -384,7 +393,8 @@ internal sealed class Transaction : ILayeredTransaction
             Exception? failure = null;
             try
             {
-                CommitTimestamp = await RunCommitAsync(deadline, cancellationToken).ConfigureAwait(false);
+                CommitTimestamp = await RunCommitAsync(Math.Min(deadline, _deadline), cancellationToken)
+                    .ConfigureAwait(false);
                 _layer?.NoteCommit(_writes);
             }
             catch (KeyExistsException e) when (_layer is not null)
@@ -505,6 +515,16 @@ internal sealed class Transaction : ILayeredTransaction
 
     TransactionLifetime.RunningCall ILayeredTransaction.StartCall() => _lifetime.StartCall();
 
+    Task ILayeredTransaction.PrefetchAsync(IEnumerable<ByteString> requestKeys, CancellationToken cancellationToken)
+    {
+        using (_lifetime.EnterIfOpen())
+            _snapshot.Current.Cache ??= new ReadCache();
+        TikvBytes[] keys = [.. requestKeys.Select(key => (TikvBytes)_context.Keys.ToUserKey(key))];
+        return BatchGetAsync(keys, BatchGet.FirstBytes, isValidated: false, cancellationToken);
+    }
+
+    void ILayeredTransaction.LimitCommit(ulong deadline) => _deadline = deadline;
+
     void ILayeredTransaction.CheckLimits(int keys, long bytes) => _writes.CheckLimits(keys, bytes);
 
     void ILayeredTransaction.RequireUnchanged(KeyRange range)
@@ -610,7 +630,7 @@ internal sealed class Transaction : ILayeredTransaction
         var startTs = await _snapshot.Start.EnsureTimestampAsync(call).ConfigureAwait(false);
         if (!_isPessimistic && _locks.Taken is { } reserved)
             await reserved.TakeForCommitAsync(_writes, _snapshot.Current, call).ConfigureAwait(false);
-        var minCommitTs = isNew ? startTs + 1 : 0;
+        var minCommitTs = isNew || _isPrepared ? _snapshot.NewestTimestamp + 1 : 0;
         var committer = new TwoPhaseCommitter(
             _context,
             startTs,
@@ -666,6 +686,7 @@ internal sealed class Transaction : ILayeredTransaction
     {
         using (_lifetime.EnterIfOpen())
         {
+            _onGet?.Invoke(requestKey);
             var own = _writes.Find(requestKey);
             value = own?.KnownValue;
             if (own is { IsKnown: true })

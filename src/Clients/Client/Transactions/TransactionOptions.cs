@@ -32,6 +32,12 @@ public sealed record TransactionOptions
     /// <summary>True if an optimistic commit that meets a pessimistic lock reports a conflict at once.</summary>
     internal bool YieldsToLocks { get; init; }
 
+    /// <summary>
+    /// True if the writes were decided before the transaction began. Its first timestamp is then above every commit on
+    /// which they may depend, so its own commit needs no second one.
+    /// </summary>
+    internal bool IsPrepared { get; init; }
+
     /// <summary>True if a full disk accepts the transaction's puts, as it accepts deletions.</summary>
     internal bool MayUseDiskReserve { get; init; }
 }

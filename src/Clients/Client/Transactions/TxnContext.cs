@@ -120,6 +120,16 @@ internal sealed class TxnContext
     public ValueTask<Call> StartReadAsync(CallDescription operation, CancellationToken cancellation) =>
         _connection.StartAsync(operation, RetrySafety.Read, cancellation);
 
+    /// <summary>Returns whether another client has the same cluster and keyspace. Both connect, if they haven't.</summary>
+    public async ValueTask<bool> HasSameKeysAsync(TxnContext other, CancellationToken cancellation)
+    {
+        if (other == this)
+            return true;
+        await StartReadAsync("identifying the cluster", cancellation).ConfigureAwait(false);
+        await other.StartReadAsync("identifying the cluster", cancellation).ConfigureAwait(false);
+        return _connection.Pd.ClusterId == other._connection.Pd.ClusterId && Keys.Keyspace == other.Keys.Keyspace;
+    }
+
     public Task<ulong> TimestampAsync(Call call) => _connection.Timestamps.GetAsync(1, call);
 
     /// <summary>

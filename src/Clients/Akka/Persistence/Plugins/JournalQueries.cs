@@ -51,11 +51,21 @@ internal sealed class JournalQueries(PluginTables store, EventAdapters adapters,
         }
     }
 
-    /// <summary>Returns the number of events that an index has after an offset, including deleted ones.</summary>
-    public async Task<long> CountAfterAsync(IndexName index, long offset, CancellationToken cancellationToken)
+    /// <summary>
+    /// Returns the number of events that an index has after a position, including deleted ones, and when the oldest one
+    /// was written.
+    /// </summary>
+    public async Task<(long Events, DateTimeOffset? Oldest)> MeasureAfterAsync(
+        IndexName index,
+        long position,
+        CancellationToken cancellationToken
+    )
     {
         var head = await store.Indexes.NumberAsync(index, cancellationToken).ConfigureAwait(false);
-        return Math.Max(0, head - QueryOffset.Of(offset).Position);
+        if (head <= position)
+            return (0, null);
+        var next = await store.Indexes.ReadAsync(index, position, head, cancellationToken).ConfigureAwait(false);
+        return (head - position, await store.Events.FindFirstTimeAsync(next, cancellationToken).ConfigureAwait(false));
     }
 
     /// <summary>Returns whether an offset is that of an event in this index, and not in another one.</summary>

@@ -8,7 +8,7 @@ namespace TiKvActors.Persistence.Plugins;
 /// <summary>
 /// What one actor has seen of the stored state of a persistence id. Akka's requests for snapshots and deletions don't
 /// say that, so the plugins remember it for their senders. Each plugin changes that state only in calls serialized by
-/// its <see cref="EntityCallQueues"/>.
+/// its <see cref="CallQueues{TKey}"/>.
 /// </summary>
 internal sealed class ObservedEntityState
 {

@@ -28,23 +28,28 @@ internal sealed class PluginTables
     /// <inheritdoc cref="PluginClients.For"/>
     public PluginTables(ActorSystem system, Config plugin)
     {
-        _client = PluginClients.Of(system).For(plugin);
+        var clients = PluginClients.Of(system);
+        _client = clients.For(plugin);
         var transactions = _client.Transactions;
         _terminated = system.WhenTerminated;
         _log = Logging.GetLogger(system, "TiKvActors.Persistence");
-        var keys = _keys = new KeyLayout(
-            plugin.GetString("key-prefix")
-                ?? throw new ConfigurationException(
-                    "the plugin has no key-prefix: add TikvPersistence.DefaultConfiguration to the settings"
-                )
-        );
+        KeyPrefix = plugin.GetString("key-prefix")
+            ?? throw new ConfigurationException(
+                "the plugin has no key-prefix: add TikvPersistence.DefaultConfiguration to the settings"
+            );
+        var keys = _keys = new KeyLayout(KeyPrefix);
         ListsAllEvents = plugin.GetBoolean("all-events", true);
         Events = new EventTable(transactions, keys);
         Indexes = new EventIndexes(transactions, keys);
         Writer = new EventWriter(transactions, keys, Indexes, ListsAllEvents);
+        AttachedWriter = new AttachedWriter(_client, new(() => clients.FindOtherThan(plugin) ?? _client), Writer);
         Snapshots = new SnapshotTable(transactions, keys);
         Codec = new RowCodec((ExtendedActorSystem)system);
     }
+
+    public ITikvClient Client => _client;
+
+    public string KeyPrefix { get; }
 
     public bool ListsAllEvents { get; }
 
@@ -53,6 +58,8 @@ internal sealed class PluginTables
     public EventIndexes Indexes { get; }
 
     public EventWriter Writer { get; }
+
+    public AttachedWriter AttachedWriter { get; }
 
     public SnapshotTable Snapshots { get; }
 

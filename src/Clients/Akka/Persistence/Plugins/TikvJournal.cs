@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Diagnostics;
 using Akka.Actor;
 using Akka.Configuration;
 using Akka.Persistence;
@@ -8,13 +9,14 @@ using TiKvActors.Persistence.Rows;
 namespace TiKvActors.Persistence.Plugins;
 
 /// <summary>
-/// The journal plugin. It rejects only events that it can't convert. Every error of the cluster is a failure, which
-/// stops the actor.
+/// The journal plugin. It rejects only events that it can't convert, or whose attached writes are refused. Every other
+/// error is a failure, which stops the actor.
 /// </summary>
 internal sealed class TikvJournal(Config config) : AsyncWriteJournal
 {
     private readonly Lazy<PluginTables> _store = PluginTables.Defer(Context.System, config);
-    private readonly EntityCallQueues _queues = new();
+    private readonly CallQueues<string> _queues = new();
+    private readonly CallQueues<IActorRef> _responses = new();
 
     /// <summary>The actor of the current replay. Akka starts a replay when its sender is no longer available.</summary>
     private readonly AsyncLocal<ObservedEntityState?> _recovering = new();
@@ -89,6 +91,12 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
 
     protected override bool AroundReceive(Receive receive, object message)
     {
+        if (message is WriteMessages write)
+        {
+            _ = WriteAndRespondAsync(new WriteRequest(write, Self), Sender);
+            return true;
+        }
+
         if (message is ReplayMessages replay)
             _recovering.Value = ObservedEntityState.Of(Sender, replay.PersistenceId);
         try
@@ -101,21 +109,10 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
         }
     }
 
-    protected override async Task<IImmutableList<Exception?>?> WriteMessagesAsync(
+    protected override Task<IImmutableList<Exception?>?> WriteMessagesAsync(
         IEnumerable<AtomicWrite> messages,
         CancellationToken cancellationToken
-    )
-    {
-        var codec = Store.Codec;
-        var writes = messages.Select(write => Convert(write, codec)).ToList();
-        var entities = writes.GroupBy(write => write.Source.PersistenceId);
-        var sender = Sender;
-        await Task.WhenAll(entities.Select(own => _queues.RunAsync(own.Key, () => WriteAsync(own.Key, sender, own))))
-            .ConfigureAwait(false);
-        return writes.Exists(write => write.Rejection is not null)
-            ? writes.Select(write => write.Rejection).ToImmutableList()
-            : null;
-    }
+    ) => throw new UnreachableException($"{nameof(AroundReceive)} takes all writes");
 
     protected override async Task DeleteMessagesToAsync(
         string persistenceId,
@@ -138,40 +135,67 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
     }
 
     /// <summary>
-    /// Writes in several transactions if necessary: Akka hands over the whole backlog of <c>PersistAsync</c> in one
-    /// call.
+    /// Responds to each actor in the order of its requests. Akka's base class keeps the order of all actors, so one slow
+    /// write would hold up the responses to every other entity.
     /// </summary>
-    private async Task WriteAsync(string id, IActorRef sender, IEnumerable<Converted> writes)
+    private Task WriteAndRespondAsync(WriteRequest request, IActorRef sender)
+    {
+        var writing = WriteAsync(request, sender);
+        return _responses.RunAsync(request.Actor, () => request.RespondAsync(writing));
+    }
+
+    /// <returns>The rejection of each atomic write; null for one that is stored.</returns>
+    private async Task<List<Exception?>> WriteAsync(WriteRequest request, IActorRef sender)
+    {
+        var codec = Store.Codec;
+        var writes = PreparePersistentBatch(request.Messages)
+            .Zip(request.Attachments, (write, attached) => Convert(write, attached, codec))
+            .ToList();
+        var entities = writes.GroupBy(write => write.Source.PersistenceId);
+        await Task.WhenAll(entities.Select(own => _queues.RunAsync(own.Key, () => AppendAsync(own.Key, sender, own))))
+            .ConfigureAwait(false);
+        return writes.ConvertAll(write => write.Rejection);
+    }
+
+    /// <summary>
+    /// Writes in several transactions if necessary: Akka hands over the whole backlog of <c>PersistAsync</c> in one
+    /// call. Attached writes count as too large to share one.
+    /// </summary>
+    private async Task AppendAsync(string id, IActorRef sender, IEnumerable<Converted> writes)
     {
         var incarnation = ObservedEntityState.Of(sender, id);
-        foreach (var run in EventBatching.Of(writes, write => write.Events.Sum(stored => stored.Bytes)))
+        foreach (var run in EventBatching.Of(writes, write => write.Attached is null ? write.Bytes : int.MaxValue))
         {
             // An actor skips numbers if it has recovered from a snapshot that is ahead of its journal.
             var previous = incarnation?.HighestSequenceNr ?? run[0].Source.LowestSequenceNr - 1;
-            var last = run[^1].Source.HighestSequenceNr;
-            await Store
-                .Writer.WriteAsync(id, previous, last, [.. run.SelectMany(write => write.Events)])
-                .ConfigureAwait(false);
-            incarnation?.HighestSequenceNr = last;
+            var events = run.SelectMany(write => write.Events);
+            var append = new Append(id, previous, run[^1].Source.HighestSequenceNr, [.. events]);
+            if (run[0].Attached is { } attached)
+                run[0].Rejection = await Store.AttachedWriter.WriteAsync(append, attached).ConfigureAwait(false);
+            else
+                await Store.Writer.WriteAsync(append).ConfigureAwait(false);
+            incarnation?.HighestSequenceNr = append.Last;
         }
     }
 
-    private static Converted Convert(AtomicWrite write, RowCodec codec)
+    private static Converted Convert(AtomicWrite write, AttachedWrites? attached, RowCodec codec)
     {
         try
         {
-            return new Converted(
-                write,
-                [.. ((IEnumerable<IPersistentRepresentation>)write.Payload).Select(codec.ToRow)],
-                null
-            );
+            var events = (IEnumerable<IPersistentRepresentation>)write.Payload;
+            return new Converted(write, [.. events.Select(codec.ToRow)], attached);
         }
         catch (Exception e)
         {
             // A serializer may throw anything.
-            return new Converted(write, [], e);
+            return new Converted(write, Events: [], Attached: null) { Rejection = e };
         }
     }
 
-    private sealed record Converted(AtomicWrite Source, LoadedEvent[] Events, Exception? Rejection);
+    private sealed record Converted(AtomicWrite Source, LoadedEvent[] Events, AttachedWrites? Attached)
+    {
+        public long Bytes => Events.Sum(stored => stored.Bytes);
+
+        public Exception? Rejection { get; set; }
+    }
 }

@@ -8,7 +8,7 @@ namespace TiKvActors.Persistence.Plugins;
 internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
 {
     private readonly Lazy<PluginTables> _store = PluginTables.Defer(Context.System, config);
-    private readonly EntityCallQueues _queues = new();
+    private readonly CallQueues<string> _queues = new();
     private SnapshotMetadata? _failedSave;
 
     private PluginTables Store => _store.Value;

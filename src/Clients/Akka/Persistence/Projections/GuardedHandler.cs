@@ -29,6 +29,12 @@ internal sealed class GuardedHandler(IProjectionHandler handler, TimeSpan timeou
     public Task HandleAsync(ITransaction transaction, EventEnvelope envelope, CancellationToken cancellationToken) =>
         GuardAsync(() => handler.HandleAsync(transaction, envelope, cancellationToken), cancellationToken);
 
+    public Task PrefetchAsync(
+        ITransactionalReader reader,
+        IReadOnlyList<EventEnvelope> envelopes,
+        CancellationToken cancellationToken
+    ) => GuardAsync(() => handler.PrefetchAsync(reader, envelopes, cancellationToken), cancellationToken);
+
     public async Task<int> ClearAsync(ITransaction transaction, CancellationToken cancellationToken)
     {
         var deleted = 0;

@@ -1,5 +1,5 @@
 using Akka.Persistence.Query;
-using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Client;
 using TiKvActors.Client.Locks;
@@ -20,7 +20,7 @@ internal sealed partial class ProjectionRunner(
     TikvElection election,
     Lazy<TikvReadJournal> journal,
     ILogger log
-) : IBackgroundLoop, IHealthCheck
+) : IBackgroundLoop
 {
     private const int MaxBatchEvents = 128;
     private const string DeletedRemedy = "if the read model is right without deleted events, set SkipsDeletedEvents";
@@ -28,6 +28,7 @@ internal sealed partial class ProjectionRunner(
     private static readonly TimeSpan _firstPause = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan _longestPause = TimeSpan.FromSeconds(30);
 
+    private readonly EntityReads _reads = new();
     private TimeSpan _pause = _firstPause;
 
     /// <summary>The state that this instance has last read or written.</summary>
@@ -57,27 +58,11 @@ internal sealed partial class ProjectionRunner(
     {
         if (await FindRebuildRefusalAsync(cancellation).ConfigureAwait(false) is { } refusal)
             throw new InvalidOperationException($"projection {projection.Name} {refusal}");
-        var events = await journal.Value.Live.CountAfterAsync(projection.Index, 0, cancellation).ConfigureAwait(false);
+        var events = await journal
+            .Value.Tables.Indexes.NumberAsync(projection.Index, cancellation)
+            .ConfigureAwait(false);
         var request = new RebuildRequest(projection.Version, DateTimeOffset.UtcNow, events);
         await store.RequestRebuildAsync(request, cancellation).ConfigureAwait(false);
-    }
-
-    public async Task<ProjectionStatus> GetStatusAsync(CancellationToken cancellation)
-    {
-        var state = await store.ReadAsync(cancellation).ConfigureAwait(false);
-        var lag = await journal
-            .Value.Live.CountAfterAsync(projection.Index, state.Offset, cancellation)
-            .ConfigureAwait(false);
-        return new ProjectionStatus(lag, state.Error);
-    }
-
-    public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellation)
-    {
-        var (lag, error) = await GetStatusAsync(cancellation).ConfigureAwait(false);
-        var data = new Dictionary<string, object> { ["lag"] = lag };
-        return error is null
-            ? HealthCheckResult.Healthy($"{lag} events behind", data)
-            : new HealthCheckResult(context.Registration.FailureStatus, $"stopped: {error}", exception: null, data);
     }
 
     private async Task<string?> FindRebuildRefusalAsync(CancellationToken cancellation)
@@ -109,11 +94,8 @@ internal sealed partial class ProjectionRunner(
     /// running at the request; otherwise null. A later deployment continues the rebuild, since it may fix the handler.
     /// </summary>
     private string? FindRebuildVersion() =>
-        _state.Request is { } request
-        && request.Version != projection.Version
-        && projection.AddedAt < request.Time
-        && (_state.IsClearing || QueryOffset.Of(_state.Offset).Position < request.Events)
-            ? request.Version
+        _state.IsRebuilding && _state.Request.Version != projection.Version && projection.AddedAt < _state.Request.Time
+            ? _state.Request.Version
             : null;
 
     /// <summary>Returns only to leave a rebuild to another instance.</summary>
@@ -175,6 +157,9 @@ internal sealed partial class ProjectionRunner(
     {
         if (_state.IsNew || _state.RenamedTo is not null)
             _state = await starter.StartAsync(_state, cancellation).ConfigureAwait(false);
+        _state = await store
+            .DescribeAsync(_state, projection.Tag, journal.Value.Tables, cancellation)
+            .ConfigureAwait(false);
         while (_state.IsClearing)
             _state = await store.HandleAsync(_state, ClearAsync, cancellation).ConfigureAwait(false);
         if (_state.Error is not null)
@@ -240,12 +225,24 @@ internal sealed partial class ProjectionRunner(
 
         async Task<ProjectionState> HandleAllAsync(ITransaction transaction, IProjectionHandler handler)
         {
-            for (current = 0; current < batch.Length; current++)
+            current = 0;
+            var layered = ReaderHandle.Open(transaction).Transaction!;
+            var events = Array.ConvertAll(batch, entry => entry.ReadEvents().ToList());
+            var predicted = _reads.Predict(batch.Select(entry => entry.Pointer.PersistenceId));
+            await layered.PrefetchAsync(predicted, cancellation).ConfigureAwait(false);
+            await handler
+                .PrefetchAsync(transaction.WithoutValidation(), [.. events.SelectMany(own => own)], cancellation)
+                .ConfigureAwait(false);
+            for (; current < batch.Length; current++)
             {
                 if (batch[current].IsDeleted && !projection.Options.SkipsDeletedEvents)
                     throw new InvalidOperationException($"it was deleted: {DeletedRemedy}");
-                foreach (var envelope in batch[current].ReadEvents())
+                var read = new List<ByteString>();
+                layered.OnGet = read.Add;
+                foreach (var envelope in events[current])
                     await handler.HandleAsync(transaction, envelope, cancellation).ConfigureAwait(false);
+                layered.OnGet = null;
+                _reads.Remember(batch[current].Pointer.PersistenceId, read);
             }
 
             return _state with

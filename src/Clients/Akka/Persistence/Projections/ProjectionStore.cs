@@ -1,41 +1,10 @@
-using System.Text.Json;
-using System.Text.Json.Serialization;
 using Microsoft.Extensions.DependencyInjection;
 using TiKvActors.Client;
+using TiKvActors.Client.Transactions;
 using TiKvActors.Client.Watches;
+using TiKvActors.Persistence.Plugins;
 
 namespace TiKvActors.Persistence.Projections;
-
-/// <summary>The stored state of a projection. An absent key has the defaults.</summary>
-/// <param name="Rebuild">Identifies the latest request for a rebuild.</param>
-/// <param name="IsClearing">True until that rebuild has deleted the read model.</param>
-/// <param name="Offset">That of the last applied event; 0 if none.</param>
-/// <param name="Error">Why the next step has failed; null if it hasn't.</param>
-/// <param name="Handler">The class that has last run; null if it is unknown.</param>
-internal sealed record ProjectionState(
-    Guid Rebuild = default,
-    bool IsClearing = false,
-    long Offset = 0,
-    string? Error = null,
-    string? Handler = null,
-    RebuildRequest? Request = null
-)
-{
-    /// <summary>The name that has taken the state over; null if none.</summary>
-    [JsonIgnore]
-    public string? RenamedTo { get; init; }
-
-    [JsonIgnore]
-    public bool IsNew => IsAt(new ProjectionState());
-
-    public bool IsAt(ProjectionState other) => this with { Error = other.Error } == other;
-}
-
-/// <param name="Version">That of the instance that has asked for the rebuild.</param>
-/// <param name="Events">How many events the tag had then. The rebuild is finished when they are applied.</param>
-internal sealed record RebuildRequest(string Version, DateTimeOffset Time, long Events);
-
-internal sealed record StoredProjection(string Name, ProjectionState State);
 
 /// <summary>Another instance has moved the projection on, or someone has asked for a rebuild.</summary>
 internal sealed class ProjectionMovedException() : Exception("the projection is no longer where this instance was");
@@ -49,30 +18,24 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
     /// <summary>A handler has the client's isolation level, and belongs to no scope that the host has inherited.</summary>
     private static readonly TransactionOptions _handlerOptions = new() { IgnoresAmbientTransaction = true };
 
-    private static readonly TupleKey _prefix = new("projection");
-
-    private readonly TupleKey _key = _prefix.Append(name);
-
     /// <summary>Changes only with a rebuild, so the events don't wake its watch.</summary>
-    private readonly TupleKey _rebuildKey = _prefix.Append(name, "rebuild");
+    private readonly TupleKey _rebuildKey = ProjectionTable.KeyOf(name).Append("rebuild");
 
     public string HandlerName => handlerType.ToString();
 
-    public TimeProvider Time => ReaderHandle.Open(client.Transactions).Context.Time;
+    public TxnContext Context => ReaderHandle.Open(client.Transactions).Context;
+
+    public TimeProvider Time => Context.Time;
 
     /// <summary>A handler that takes longer for one call has failed. Otherwise it could hang unnoticed.</summary>
     public TimeSpan HandlerTimeout { get; set; } = TimeSpan.FromMinutes(1);
 
     public Task<ProjectionState> ReadAsync(CancellationToken cancellation) =>
-        ReadAsync(client.Transactions, _key, cancellation);
+        ProjectionTable.ReadAsync(client.Transactions, name, cancellation);
 
-    /// <summary>Returns the keyspace's projections, without the names that were given up.</summary>
+    /// <inheritdoc cref="ProjectionTable.ListAsync"/>
     public ValueTask<List<StoredProjection>> ListAsync(CancellationToken cancellation) =>
-        client
-            .Transactions.ScanPrefixAsync(_prefix, options: null, cancellation)
-            .Where(pair => pair.Value.AsSpan().StartsWith("{\"rebuild\":"u8))
-            .Select(pair => new StoredProjection(TupleKey.FromBytes(pair.Key).Get<string>(1), Parse(pair.Value)))
-            .ToListAsync(cancellation);
+        ProjectionTable.ListAsync(client.Transactions, cancellation);
 
     /// <summary>Moves the state of another name to this one, unless that name was given up already.</summary>
     /// <inheritdoc cref="HandleAsync" path="/exception"/>
@@ -85,12 +48,13 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
             expected,
             async transaction =>
             {
-                var key = _prefix.Append(previousName);
-                var previous = await ReadAsync(transaction, key, cancellation).ConfigureAwait(false);
+                var previous = await ProjectionTable
+                    .ReadAsync(transaction, previousName, cancellation)
+                    .ConfigureAwait(false);
                 if (previous.RenamedTo is not null)
                     return expected;
-                await transaction
-                    .PutAsync(key, Serialize(new() { RenamedTo = name }), cancellation)
+                await ProjectionTable
+                    .PutAsync(transaction, previousName, new() { RenamedTo = name }, cancellation)
                     .ConfigureAwait(false);
                 return previous;
             },
@@ -102,11 +66,11 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
         client.Transactions.RunAsync(
             async transaction =>
             {
-                var old = await ReadAsync(transaction, _key, cancellation).ConfigureAwait(false);
+                var old = await ProjectionTable.ReadAsync(transaction, name, cancellation).ConfigureAwait(false);
                 if (old.RenamedTo is not null)
                     throw new InvalidOperationException(old.Error);
-                var state = new ProjectionState(Guid.NewGuid(), IsClearing: true, Request: request);
-                await transaction.PutAsync(_key, Serialize(state), cancellation).ConfigureAwait(false);
+                var state = new ProjectionState(Guid.NewGuid(), IsClearing: true, Request: request, Source: old.Source);
+                await ProjectionTable.PutAsync(transaction, name, state, cancellation).ConfigureAwait(false);
                 await transaction.PutAsync(_rebuildKey, "", cancellation).ConfigureAwait(false);
             },
             TransactionOptions.Internal,
@@ -137,7 +101,7 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
             async transaction =>
             {
                 var next = await CallAsync(transaction, step).ConfigureAwait(false);
-                return next with { Error = null, Handler = HandlerName };
+                return next with { Error = null, Handler = HandlerName, AdvancedAt = DateTimeOffset.UtcNow };
             },
             cancellation
         );
@@ -157,6 +121,24 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
             _handlerOptions,
             cancellation
         );
+
+    /// <summary>Stores where the events come from, unless the state says so already.</summary>
+    /// <inheritdoc cref="HandleAsync" path="/exception"/>
+    public async Task<ProjectionState> DescribeAsync(
+        ProjectionState expected,
+        string tag,
+        PluginTables journal,
+        CancellationToken cancellation
+    )
+    {
+        var isLocal = await Context
+            .HasSameKeysAsync(ReaderHandle.Open(journal.Client.Transactions).Context, cancellation)
+            .ConfigureAwait(false);
+        var next = expected with { Source = new ProjectionSource(tag, isLocal ? journal.KeyPrefix : null) };
+        return next == expected
+            ? expected
+            : await AdvanceAsync(expected, _ => Task.FromResult(next), cancellation).ConfigureAwait(false);
+    }
 
     /// <inheritdoc cref="HandleAsync" path="/exception"/>
     public Task<ProjectionState> ReportAsync(ProjectionState expected, string? error, CancellationToken cancellation) =>
@@ -180,12 +162,13 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
         client.Transactions.RunAsync(
             async transaction =>
             {
-                if (!expected.IsAt(await ReadAsync(transaction, _key, cancellation).ConfigureAwait(false)))
+                var stored = await ProjectionTable.ReadAsync(transaction, name, cancellation).ConfigureAwait(false);
+                if (!expected.IsAt(stored))
                     throw new ProjectionMovedException();
                 try
                 {
                     var next = await step(transaction).ConfigureAwait(false);
-                    await transaction.PutAsync(_key, Serialize(next), cancellation).ConfigureAwait(false);
+                    await ProjectionTable.PutAsync(transaction, name, next, cancellation).ConfigureAwait(false);
                     return next;
                 }
                 catch (InvalidOperationException e) when (!transaction.IsOpen)
@@ -199,33 +182,4 @@ internal sealed class ProjectionStore(string name, ITikvClient client, IServiceP
             _handlerOptions,
             cancellation
         );
-
-    private static async Task<ProjectionState> ReadAsync(
-        IKeyReader reader,
-        TupleKey key,
-        CancellationToken cancellation
-    ) =>
-        await reader.GetAsync(key, cancellation).ConfigureAwait(false) is { } value
-            ? Parse(value)
-            : new ProjectionState();
-
-    private static ProjectionState Parse(byte[] value)
-    {
-        if (value is not [(byte)'"', ..])
-            return JsonSerializer.Deserialize(value, ProjectionJson.Default.ProjectionState)!;
-        var successor = JsonSerializer.Deserialize(value, ProjectionJson.Default.String);
-        var error =
-            $"the projection was renamed to {successor}: use that name, or make it the PreviousName of this one";
-        return new ProjectionState(Error: error) { RenamedTo = successor };
-    }
-
-    /// <summary>A name that was given up has only its successor, which no release can mistake for an offset.</summary>
-    private static byte[] Serialize(ProjectionState state) =>
-        state.RenamedTo is { } successor
-            ? JsonSerializer.SerializeToUtf8Bytes(successor, ProjectionJson.Default.String)
-            : JsonSerializer.SerializeToUtf8Bytes(state, ProjectionJson.Default.ProjectionState);
 }
-
-[JsonSourceGenerationOptions(JsonSerializerDefaults.Web)]
-[JsonSerializable(typeof(ProjectionState))]
-internal sealed partial class ProjectionJson : JsonSerializerContext;

@@ -18,6 +18,17 @@ public interface IProjectionHandler
     Task HandleAsync(ITransaction transaction, EventEnvelope envelope, CancellationToken cancellationToken);
 
     /// <summary>
+    /// Reads at once what <see cref="HandleAsync"/> will get for a batch of events, which then needs no requests. Without
+    /// this, the projection fetches only the keys that each entity's previous event has read.
+    /// </summary>
+    /// <param name="reader">The snapshot of the batch's transaction. What it reads causes no conflicts.</param>
+    Task PrefetchAsync(
+        ITransactionalReader reader,
+        IReadOnlyList<EventEnvelope> envelopes,
+        CancellationToken cancellationToken
+    ) => Task.CompletedTask;
+
+    /// <summary>
     /// Deletes a part of the read model, such as 500 records. A rebuild calls this in one transaction after another,
     /// until nothing is left. A new projection may call it and roll back, to see whether the model has data.
     /// </summary>
@@ -28,7 +39,11 @@ public interface IProjectionHandler
 /// <summary>The state of a projection, as any instance of the application sees it.</summary>
 /// <param name="Lag">The number of acknowledged events that it has yet to apply.</param>
 /// <param name="Error">Why it cannot continue; null if it can.</param>
-public sealed record ProjectionStatus(long Lag, string? Error);
+public sealed record ProjectionStatus(long Lag, string? Error)
+{
+    /// <summary>The age of the oldest unapplied event, or during a rebuild the time since its last step.</summary>
+    public TimeSpan Delay { get; init; }
+}
 
 /// <summary>
 /// A projection that <see cref="TikvProjectionServices"/> has added. It is a keyed service, whose key
@@ -37,13 +52,18 @@ public sealed record ProjectionStatus(long Lag, string? Error);
 public sealed class TikvProjection
 {
     private readonly ProjectionRunner _runner;
+    private readonly ProjectionMonitor _monitor;
 
-    internal TikvProjection(ProjectionRunner runner) => _runner = runner;
+    internal TikvProjection(ProjectionRunner runner, ProjectionMonitor monitor)
+    {
+        _runner = runner;
+        _monitor = monitor;
+    }
 
     /// <summary>Reads the projection's state from the cluster.</summary>
     /// <exception cref="TikvException">The cluster is unavailable.</exception>
     public Task<ProjectionStatus> GetStatusAsync(CancellationToken cancellationToken = default) =>
-        _runner.GetStatusAsync(cancellationToken);
+        _monitor.GetStatusAsync(cancellationToken);
 
     /// <summary>
     /// Makes the projection clear its read model, and start again with the journal's first event. Any instance can call

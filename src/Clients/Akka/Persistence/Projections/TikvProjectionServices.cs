@@ -20,7 +20,7 @@ public static class TikvProjectionServices
     /// <summary>
     /// Runs a handler over the events of a tag, on one instance of the application at a time. Also adds a
     /// <see cref="TikvProjection"/>, and the health check <c>tikv-projection-NAME</c>. That reports the lag, and is
-    /// degraded while the projection cannot continue.
+    /// degraded while the projection cannot continue, or is a minute behind.
     /// </summary>
     /// <typeparam name="THandler">Added as a scoped service, unless it is a service already.</typeparam>
     /// <param name="name">Identifies the projection's offset in the client's keyspace.</param>
@@ -67,16 +67,30 @@ public static class TikvProjectionServices
         services.AddSingleton(projection);
         services.TryAddScoped<THandler>();
         services.AddKeyedSingleton(name, (provider, _) => CreateRunner(provider));
-        services.AddKeyedSingleton(name, (provider, _) => new TikvProjection(RunnerOf(provider)));
+        services.AddKeyedSingleton(name, (provider, _) =>
+            new ProjectionMonitor(projection, StoreOf(provider), JournalOf(provider))
+        );
+        services.AddKeyedSingleton(name, (provider, _) => new TikvProjection(RunnerOf(provider), MonitorOf(provider)));
         var check = new HealthCheckRegistration(
             $"tikv-projection-{name}",
-            RunnerOf,
+            MonitorOf,
             HealthStatus.Degraded,
             tags: ["projection"],
             _healthTimeout
         );
         services.AddHealthChecks().Add(check);
+        BackgroundLoops.Add(services, MonitorOf);
         return BackgroundLoops.Add(services, RunnerOf);
+
+        ProjectionMonitor MonitorOf(IServiceProvider provider) =>
+            provider.GetRequiredKeyedService<ProjectionMonitor>(name);
+
+        ProjectionStore StoreOf(IServiceProvider provider) =>
+            new(name, provider.GetTikvClient(clientName), provider, typeof(THandler));
+
+        // The actor system exists only once the application has started.
+        Lazy<TikvReadJournal> JournalOf(IServiceProvider provider) =>
+            new(() => provider.GetRequiredService<ActorSystem>().ReadJournalFor<TikvReadJournal>(readJournalId));
 
         ProjectionRunner RunnerOf(IServiceProvider provider) =>
             provider.GetRequiredKeyedService<ProjectionRunner>(name);
@@ -94,12 +108,9 @@ public static class TikvProjectionServices
                 },
                 loggers
             );
-            var election = locks.CreateElection($"projection:{name}");
-            // The actor system exists only once the application has started.
-            var journal = new Lazy<TikvReadJournal>(() =>
-                provider.GetRequiredService<ActorSystem>().ReadJournalFor<TikvReadJournal>(readJournalId)
-            );
-            var store = new ProjectionStore(name, client, provider, typeof(THandler));
+            var election = locks.CreateElection(ProjectionTable.ElectionOf(name));
+            var journal = JournalOf(provider);
+            var store = StoreOf(provider);
             var log = loggers.CreateLogger("TiKvActors.Persistence");
             string[] declared = [.. provider.GetServices<ProjectionDeclaration>().Select(other => other.Name)];
             var starter = new ProjectionStarter(projection, declared, store, journal);

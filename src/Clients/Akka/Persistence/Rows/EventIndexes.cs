@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Google.Protobuf;
 using TiKvActors.Client;
+using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Persistence.Rows;
@@ -28,8 +29,11 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
     /// </summary>
     private readonly ConcurrentDictionary<IndexName, Watermark> _watermarks = new();
 
-    /// <summary>Adds pointers to their outboxes, and commits a transaction that has read already.</summary>
-    public async Task CommitAsync(ITransaction transaction, IEnumerable<(IndexName Index, Pointer Pointer)> pointers)
+    /// <summary>Adds pointers to their outboxes, and limits the commit of a transaction that has its timestamp.</summary>
+    public async Task AddAsync(
+        ILayeredTransaction transaction,
+        IEnumerable<(IndexName Index, Pointer Pointer)> pointers
+    )
     {
         var startTs = (long)transaction.ReadTimestamp;
         foreach (var index in pointers.GroupBy(entry => entry.Index, entry => entry.Pointer))
@@ -38,7 +42,7 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
                 await transaction.PutAsync(keys.Outbox(index.Key, startTs, row), Encode(some)).ConfigureAwait(false);
         }
 
-        await transaction.CommitBeforeAsync((ulong)(startTs + _commitWindow)).ConfigureAwait(false);
+        transaction.LimitCommit((ulong)(startTs + _commitWindow));
     }
 
     /// <summary>

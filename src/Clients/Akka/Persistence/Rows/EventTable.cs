@@ -61,6 +61,21 @@ internal sealed class EventTable(ITransactionClient transactions, KeyLayout keys
         return [.. values.Select(value => value is null ? null : EventRow.Parser.ParseFrom(value))];
     }
 
+    /// <summary>Returns when the first of some events that is not deleted was written; null if all are.</summary>
+    public async Task<DateTimeOffset?> FindFirstTimeAsync(List<Pointer> pointers, CancellationToken cancellationToken)
+    {
+        // The first event is usually enough.
+        var runs = pointers.Take(1).Chunk(1).Concat(EventBatching.Of(pointers.Skip(1), pointer => pointer.Bytes));
+        foreach (var run in runs)
+        {
+            var rows = await ReadAsync(run, cancellationToken).ConfigureAwait(false);
+            if (rows.OfType<EventRow>().FirstOrDefault() is { } first)
+                return new DateTimeOffset(first.Timestamp, TimeSpan.Zero);
+        }
+
+        return null;
+    }
+
     /// <summary>Deletes events, the oldest first. So a failure leaves no hole in the entity's history.</summary>
     public async Task DeleteAsync(string id, long to, CancellationToken cancellationToken)
     {

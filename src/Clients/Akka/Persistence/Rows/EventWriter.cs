@@ -1,5 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.Client;
+using TiKvActors.Client.Transactions;
+using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Persistence.Rows;
 
@@ -27,39 +29,79 @@ internal sealed class EventWriter(
     /// <summary>The largest prime of six digits, so that a stamp depends on all bits of a timestamp.</summary>
     private const uint StampModulus = 999_983;
 
+    private static readonly TransactionOptions _options = TransactionOptions.Internal with { IsPrepared = true };
+
     private readonly Queue<Batch> _waiting = new();
     private Batch? _newest;
     private int _running;
 
-    /// <summary>
-    /// Writes events atomically, and makes <paramref name="last"/> the entity's highest sequence number.
-    /// </summary>
-    /// <param name="previous">The entity's highest sequence number, as the writer knows it.</param>
     /// <exception cref="WriterFencedException">
     /// The entity has another highest sequence number; nothing was written.
     /// </exception>
     /// <exception cref="TikvException">The transaction has failed, or its outcome is unknown.</exception>
-    public Task WriteAsync(string id, long previous, long last, IReadOnlyList<LoadedEvent> events)
+    public Task WriteAsync(Append append)
     {
-        var write = new Write(id, keys.Head(id), previous, last, events);
+        var write = new Write(append, new TaskCompletionSource());
         Enqueue(write);
         while (TakeBatch() is { } batch)
             _ = RunBatchesAsync(batch);
         return write.Done.Task;
     }
 
+    /// <summary>
+    /// Adds the appends of distinct entities to a transaction, without a read. Its commit throws a
+    /// <see cref="WriterFencedException"/> if one of them has another highest sequence number.
+    /// </summary>
+    public async Task AddAsync(ILayeredTransaction transaction, IEnumerable<Append> appends)
+    {
+        var snapshot = await transaction.FixSnapshotAsync(CancellationToken.None).ConfigureAwait(false);
+        var stamp = (uint)(snapshot.Timestamp % StampModulus);
+        var rows = new List<KeyWrite>();
+        var pointers = new List<(IndexName, Pointer)>();
+        foreach (var append in appends)
+        {
+            rows.Add(new KeyWrite(Op.Put, keys.Head(append.Id), Head.Encode(append.Last), FenceOf(append)));
+            if (append.Previous == 0)
+                pointers.Add((IndexName.PersistenceIds, new Pointer { PersistenceId = append.Id, Stamp = stamp }));
+            foreach (var (sequenceNr, row) in append.Events)
+            {
+                var value = row.ToByteArray();
+                rows.Add(new KeyWrite(Op.Put, keys.Event(append.Id, sequenceNr), value));
+                var pointer = new Pointer
+                {
+                    PersistenceId = append.Id,
+                    SequenceNr = sequenceNr,
+                    Bytes = value.Length,
+                    Stamp = stamp,
+                };
+                pointers.AddRange(row.Tags.Select(tag => (IndexName.OfTag(tag), pointer)));
+                if (listsAllEvents)
+                    pointers.Add((IndexName.AllEvents, pointer));
+            }
+        }
+
+        await transaction.WriteAllAsync(rows, CancellationToken.None).ConfigureAwait(false);
+        await indexes.AddAsync(transaction, pointers).ConfigureAwait(false);
+    }
+
+    private KeyCondition FenceOf(Append append) => new(Head.ToCondition(append.Previous), async cancellation =>
+        {
+            var head = await transactions.GetAsync(keys.Head(append.Id), cancellation).ConfigureAwait(false);
+            return WriterFencedException.ByEvents(append.Id, append.Previous, Head.Decode(head));
+        });
+
     private void Enqueue(Write write)
     {
         // Beyond the head's bytes, a key has the keyspace, and perhaps a sequence number.
-        var keyBytes = (write.HeadKey.Length + 12L) * (write.Events.Count + 1);
-        var valueBytes = write.Events.Sum(stored => stored.Bytes);
+        var keyBytes = (keys.Head(write.Append.Id).Length + 12L) * (write.Append.Events.Count + 1);
+        var valueBytes = write.Append.Events.Sum(stored => stored.Bytes);
         lock (_waiting)
         {
             if (
                 _newest is null
                 || _newest.KeyBytes + keyBytes > BatchKeyBytes
                 || _newest.ValueBytes + valueBytes > BatchValueBytes
-                || _newest.Writes.Exists(other => other.Id == write.Id)
+                || _newest.Writes.Exists(other => other.Append.Id == write.Append.Id)
             )
                 _waiting.Enqueue(_newest = new Batch());
             _newest.Writes.Add(write);
@@ -91,11 +133,8 @@ internal sealed class EventWriter(
         {
             try
             {
-                var heads = await transactions
-                    .RunAsync(transaction => AppendAsync(transaction, batch.Writes), TransactionOptions.Internal)
-                    .ConfigureAwait(false);
-                foreach (var (write, head) in batch.Writes.Zip(heads))
-                    write.Complete(head);
+                await CommitAsync(batch.Writes).ConfigureAwait(false);
+                batch.Writes.ForEach(write => write.Done.SetResult());
             }
             catch (Exception e)
             {
@@ -107,57 +146,42 @@ internal sealed class EventWriter(
         }
     }
 
-    /// <returns>The highest sequence number that each entity had before.</returns>
-    private async Task<long[]> AppendAsync(ITransaction transaction, List<Write> writes)
+    /// <summary>Commits the writes whose entities are current. The others fail, and are removed from the list.</summary>
+    private async Task CommitAsync(List<Write> writes)
     {
-        var values = await transaction
-            .BatchGetAsync(writes.ConvertAll(write => (TikvBytes)write.HeadKey))
-            .ConfigureAwait(false);
-        var heads = values.Select(Head.Decode).ToArray();
-        var stamp = (uint)(transaction.ReadTimestamp % StampModulus);
-        var pointers = new List<(IndexName, Pointer)>();
-        foreach (var (write, head) in writes.Zip(heads))
+        while (writes.Count > 0)
         {
-            if (write.IsFencedBy(head))
-                continue;
-            await transaction.PutAsync(write.HeadKey, Head.Encode(write.Last)).ConfigureAwait(false);
-            if (head == 0)
-                pointers.Add((IndexName.PersistenceIds, new Pointer { PersistenceId = write.Id, Stamp = stamp }));
-            foreach (var (sequenceNr, row) in write.Events)
+            try
             {
-                var value = row.ToByteArray();
-                await transaction.PutAsync(keys.Event(write.Id, sequenceNr), value).ConfigureAwait(false);
-                var pointer = new Pointer
-                {
-                    PersistenceId = write.Id,
-                    SequenceNr = sequenceNr,
-                    Bytes = value.Length,
-                    Stamp = stamp,
-                };
-                pointers.AddRange(row.Tags.Select(tag => (IndexName.OfTag(tag), pointer)));
-                if (listsAllEvents)
-                    pointers.Add((IndexName.AllEvents, pointer));
+                await transactions.RunAsync(AddAllAsync, _options).ConfigureAwait(false);
+                return;
+            }
+            catch (WriterFencedException) when (writes.Count > 1)
+            {
+                // A commit names only one stale head, but a node that has lost its shards has many.
+                await FailStaleAsync(writes).ConfigureAwait(false);
             }
         }
 
-        await indexes.CommitAsync(transaction, pointers).ConfigureAwait(false);
-        return heads;
+        Task AddAllAsync(ITransaction transaction) =>
+            AddAsync(ReaderHandle.Open(transaction).Transaction!, writes.Select(write => write.Append));
     }
 
-    private sealed record Write(string Id, byte[] HeadKey, long Previous, long Last, IReadOnlyList<LoadedEvent> Events)
+    private async Task FailStaleAsync(List<Write> writes)
     {
-        public TaskCompletionSource Done { get; } = new();
-
-        public bool IsFencedBy(long head) => head != Previous;
-
-        public void Complete(long head)
+        var heads = await transactions
+            .BatchGetAsync(writes.ConvertAll(write => (TikvBytes)keys.Head(write.Append.Id)))
+            .ConfigureAwait(false);
+        foreach (var ((append, done), head) in writes.Zip(heads))
         {
-            if (IsFencedBy(head))
-                Done.SetException(WriterFencedException.ByEvents(Id, Previous, head));
-            else
-                Done.SetResult();
+            if (!Head.ToCondition(append.Previous).HoldsFor(head is null ? null : ByteString.CopyFrom(head)))
+                done.SetException(WriterFencedException.ByEvents(append.Id, append.Previous, Head.Decode(head)));
         }
+
+        writes.RemoveAll(write => write.Done.Task.IsCompleted);
     }
+
+    private sealed record Write(Append Append, TaskCompletionSource Done);
 
     private sealed class Batch
     {

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Persistence.Rows;
 
@@ -8,4 +9,7 @@ internal sealed partial class Head
     public static long Decode(byte[]? value) => value is null ? 0 : Parser.ParseFrom(value).Last;
 
     public static byte[] Encode(long last) => new Head { Last = last }.ToByteArray();
+
+    public static Condition ToCondition(long last) =>
+        last == 0 ? new Condition() : new Condition { Value = new Head { Last = last }.ToByteString() };
 }

@@ -1,14 +1,15 @@
 namespace TiKvActors.Persistence.Plugins;
 
 /// <summary>
-/// Runs the calls for each persistence id in arrival order. So an actor that restarts recovers the writes that it had
-/// started. Thread-safe.
+/// Runs the calls with the same key in arrival order. With persistence ids as keys, an actor that restarts recovers
+/// the writes that it had started. Thread-safe.
 /// </summary>
-internal sealed class EntityCallQueues
+internal sealed class CallQueues<TKey>
+    where TKey : notnull
 {
-    private readonly Dictionary<string, Task> _newest = [];
+    private readonly Dictionary<TKey, Task> _newest = [];
 
-    public async Task<T> RunAsync<T>(string id, Func<Task<T>> call)
+    public async Task<T> RunAsync<T>(TKey id, Func<Task<T>> call)
     {
         var done = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         Task earlier;
@@ -34,7 +35,7 @@ internal sealed class EntityCallQueues
         }
     }
 
-    public Task RunAsync(string id, Func<Task> call) => RunAsync(id, async () =>
+    public Task RunAsync(TKey id, Func<Task> call) => RunAsync(id, async () =>
         {
             await call().ConfigureAwait(false);
             return true;
