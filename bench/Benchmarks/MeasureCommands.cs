@@ -27,6 +27,7 @@ internal static class MeasureCommands
             PostgresCommand.Create(),
             TransportsCommand.Create(),
             DrainCommand.Create(),
+            JournalsCommand.Create(),
             WatchBenchCommand.Create(),
             FailoverCommand.Create(),
             RestartsCommand.Create(),
@@ -36,7 +37,7 @@ internal static class MeasureCommands
             OverloadCommand.Create(),
             SitesCommand.Create()
         );
-        measure.AddGroup("Measure a running cluster", SqlCommand.Create(), JournalsCommand.Create());
+        measure.AddGroup("Measure a running cluster", SqlCommand.Create());
         measure.AddGroup(
             "Measure one component",
             PdCommand.Create(),

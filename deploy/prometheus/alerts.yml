@@ -248,3 +248,15 @@ groups:
         annotations:
           summary: "Queue {{ $labels.messaging_destination_name }} has {{ $value }} dead letters."
           action: "`tkv queue jobs` shows their errors. Remove the cause, and retry or discard them."
+
+  # Applications export this gauge too. docs/coding/persistence.md explains it.
+  - name: tikv-projections
+    rules:
+      - alert: TikvProjectionLags
+        expr: max by (db_namespace, tikv_projection_name) (tikv_projection_delay_seconds) > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Projection {{ $labels.tikv_projection_name }} is {{ $value | humanizeDuration }} behind."
+          action: "Its health check and the console show an error. Otherwise its handler is too slow."

@@ -2,23 +2,23 @@ using Akka.Actor;
 using Akka.Persistence;
 using Akka.Persistence.Journal;
 
-internal interface IAccountCommand
+internal interface IEntityCommand
 {
     string Id { get; }
 }
 
 /// <param name="RequestId">Lets the account recognize a deposit that is sent again.</param>
-internal sealed record Deposit(string Id, int Amount, Guid RequestId) : IAccountCommand;
+internal sealed record Deposit(string Id, int Amount, Guid RequestId) : IEntityCommand;
 
-internal sealed record GetDeposits(string Id) : IAccountCommand;
+internal sealed record GetDeposits(string Id) : IEntityCommand;
 
 /// <summary>An account's state: its response to both commands, and its snapshot.</summary>
 internal sealed record Deposits(int[] Amounts, Guid[] RequestIds);
 
 internal sealed record Deposited(int Amount, Guid RequestId);
 
-/// <summary>Stops an account whose shard moves. Unlike a PoisonPill, it waits for the deposits before it.</summary>
-internal sealed record StopAccount;
+/// <summary>Stops an entity whose shard moves. Unlike a PoisonPill, it waits for the commands before it.</summary>
+internal sealed record StopEntity;
 
 internal sealed class DepositTagger : IWriteEventAdapter
 {
@@ -51,7 +51,7 @@ internal sealed class Account : ReceivePersistentActor
                     SaveSnapshot(_state);
             }));
         Command<SaveSnapshotSuccess>(_ => { });
-        Command<StopAccount>(_ => Context.Stop(Self));
+        Command<StopEntity>(_ => Context.Stop(Self));
     }
 
     public override string PersistenceId { get; }

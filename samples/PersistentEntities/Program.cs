@@ -34,7 +34,15 @@ else
     });
 }
 
-builder.Services.AddAkka("bank", akka => akka.WithRemoting("127.0.0.1", 8110 + offset + self)
+var extractor = HashCodeMessageExtractor.Create(30, message => (message as IEntityCommand)?.Id);
+var shards = new ShardOptions
+{
+    StateStoreMode = StateStoreMode.DData,
+    PassivateIdleEntityAfter = TimeSpan.FromSeconds(5),
+    HandOffStopMessage = new StopEntity(),
+};
+builder.Services.AddAkka("bank", akka =>
+    akka.WithRemoting("127.0.0.1", 8110 + offset + self)
         .WithClustering(
             new ClusterOptions { SeedNodes = [.. nodes.Select(n => $"akka.tcp://bank@127.0.0.1:{8110 + offset + n}")] }
         )
@@ -43,17 +51,10 @@ builder.Services.AddAkka("bank", akka => akka.WithRemoting("127.0.0.1", 8110 + o
         .WithTikvPersistence(journalBuilder: journal =>
             journal.AddWriteEventAdapter<DepositTagger>("tagger", [typeof(Deposited)])
         )
-        .WithShardRegion<Account>(
-            "account",
-            id => Props.Create(() => new Account(id)),
-            HashCodeMessageExtractor.Create(30, message => (message as IAccountCommand)?.Id),
-            new ShardOptions
-            {
-                StateStoreMode = StateStoreMode.DData,
-                PassivateIdleEntityAfter = TimeSpan.FromSeconds(5),
-                HandOffStopMessage = new StopAccount(),
-            }
-        ));
+        .WithShardRegion<Account>("account", id => Props.Create(() => new Account(id)), extractor, shards)
+        .WithShardRegion<Member>("member", id => Props.Create(() => new Member(id)), extractor, shards)
+);
+builder.Services.AddTikvReminders<TrialEnds, Member>(Member.Reminders);
 builder.Services.AddTikvProjection<StatementProjection>("statements", DepositTagger.Tag);
 
 var app = builder.Build();
@@ -61,8 +62,18 @@ app.MapHealthChecks("/health");
 
 // The bank listens only on this machine. Anywhere else, call RequireAuthorization instead.
 app.MapTikvManagement("/tikv", console => console.AllowChanges = true).AllowAnonymous();
-app.MapPost("/accounts/{id}/{amount}", (string id, int amount) => AskAsync(new Deposit(id, amount, Guid.NewGuid())));
-app.MapGet("/accounts/{id}", (string id) => AskAsync(new GetDeposits(id)));
+app.MapPost("/accounts/{id}/{amount}", (string id, int amount) =>
+    AskAsync<Account, Deposits>(new Deposit(id, amount, Guid.NewGuid()), state => Results.Ok(state.Amounts))
+);
+app.MapGet("/accounts/{id}", (string id) =>
+    AskAsync<Account, Deposits>(new GetDeposits(id), state => Results.Ok(state.Amounts))
+);
+app.MapPost("/members/{id}/{email}", (string id, string email, int trialSeconds = 30) =>
+    AskAsync<Member, Membership>(new Register(id, email, TimeSpan.FromSeconds(trialSeconds)), state =>
+        state.Email == email ? Results.Ok(state) : Results.Conflict("the address is taken, or the member has another")
+    )
+);
+app.MapGet("/members/{id}", (string id) => AskAsync<Member, Membership>(new GetMembership(id), Results.Ok));
 app.MapGet("/statements", (ITikvClient tikv) =>
     StatementProjection.Statements.ScanAsync(tikv.Transactions).ToDictionaryAsync(s => s.Account, s => s.Amounts)
 );
@@ -71,27 +82,27 @@ app.MapPost("/statements/rebuild", ([FromKeyedServices("statements")] TikvProjec
 );
 app.MapGet("/awake", async (IRequiredActor<Account> accounts) =>
 {
-    var shards = await accounts.ActorRef.Ask<ShardRegionStats>(GetShardRegionStats.Instance, TimeSpan.FromSeconds(10));
-    return shards.Stats.Values.Sum();
+    var stats = await accounts.ActorRef.Ask<ShardRegionStats>(GetShardRegionStats.Instance, TimeSpan.FromSeconds(10));
+    return stats.Stats.Values.Sum();
 });
 app.Run($"http://127.0.0.1:{5000 + offset + self}");
 
-async Task<IResult> AskAsync(IAccountCommand command)
+async Task<IResult> AskAsync<TEntity, TState>(IEntityCommand command, Func<TState, IResult> respond)
 {
-    var accounts = await app.Services.GetRequiredService<IRequiredActor<Account>>().GetAsync();
+    var region = await app.Services.GetRequiredService<IRequiredActor<TEntity>>().GetAsync();
     // Akka.Cluster.Sharding may drop a command while its shard moves.
     for (var attempt = 0; attempt < 10; attempt++)
     {
         try
         {
-            return Results.Ok((await accounts.Ask<Deposits>(command, TimeSpan.FromSeconds(1))).Amounts);
+            return respond(await region.Ask<TState>(command, TimeSpan.FromSeconds(1)));
         }
         catch (AskTimeoutException)
         {
-            app.Logger.LogDebug("Account {Id} has not responded", command.Id);
+            app.Logger.LogDebug("Entity {Id} has not responded", command.Id);
         }
     }
 
-    // A deposit may or may not have happened.
+    // The command may or may not have happened.
     return Results.StatusCode(StatusCodes.Status504GatewayTimeout);
 }

@@ -1,5 +1,7 @@
 using Akka.Actor;
 using Akka.Persistence;
+using TiKvActors.Client;
+using TiKvActors.Persistence;
 
 namespace TiKvActors.Akka.Tests;
 
@@ -22,6 +24,19 @@ internal sealed class Entity(ActorSystem system, string id, string? plugin)
             actor.PersistAll(events, _ => { });
             actor.DeferAsync(actor.Caller, caller => caller.Tell(actor.LastSequenceNr));
         });
+
+    /// <returns>Why the journal has rejected the events; null if it has stored them.</returns>
+    public async Task<Exception?> PersistWithAsync(Func<ITransaction, Task> writes, params object[] events)
+    {
+        var error = await Record.ExceptionAsync(() =>
+            AskAsync<long>(actor =>
+            {
+                actor.PersistAllWith(events, writes, _ => { });
+                actor.DeferAsync(actor.Caller, caller => caller.Tell(actor.LastSequenceNr));
+            })
+        );
+        return error is null or InvalidDataException ? error?.InnerException : throw error;
+    }
 
     /// <summary>Persists independent events, without waiting in between.</summary>
     public Task PersistEachAsync(IEnumerable<object> events) =>
@@ -76,10 +91,16 @@ internal sealed class Entity(ActorSystem system, string id, string? plugin)
 
         public IActorRef Caller { get; private set; } = ActorRefs.Nobody;
 
+        protected override void PreRestart(Exception reason, object message)
+        {
+            Caller.Tell(new Status.Failure(reason));
+            base.PreRestart(reason, message);
+        }
+
         protected override void OnPersistFailure(Exception cause, object @event, long sequenceNr) =>
             Caller.Tell(new Status.Failure(cause));
 
         protected override void OnPersistRejected(Exception cause, object @event, long sequenceNr) =>
-            Caller.Tell(new Status.Failure(new InvalidDataException(cause.Message)));
+            Caller.Tell(new Status.Failure(new InvalidDataException(cause.Message, cause)));
     }
 }

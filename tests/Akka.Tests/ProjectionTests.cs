@@ -1,5 +1,7 @@
+using System.Diagnostics.Metrics;
 using System.Text.Json;
 using Akka.Hosting;
+using Akka.Persistence;
 using Akka.Persistence.Journal;
 using Akka.Persistence.Query;
 using Microsoft.Extensions.DependencyInjection;
@@ -9,6 +11,7 @@ using TiKvActors.Client;
 using TiKvActors.Client.Locks;
 using TiKvActors.Persistence;
 using TiKvActors.Persistence.Projections;
+using TiKvActors.Persistence.Rows;
 
 namespace TiKvActors.Akka.Tests;
 
@@ -378,6 +381,70 @@ public sealed class ProjectionTests(SharedCluster shared) : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Projection_that_is_a_minute_behind_is_degraded_and_its_gauges_say_so()
+    {
+        var release = new TaskCompletionSource<string>();
+        _model.Apply = (_, _) => release.Task;
+        var (app, services) = await StartAsync();
+        await using var disposal = app;
+        var health = services.GetRequiredService<HealthCheckService>();
+        var old = app.Queries.Tables.Codec.ToRow(
+            new Persistent(Red("a"), 1, "old", timestamp: DateTime.UtcNow.AddSeconds(-70).Ticks)
+        );
+        await app.Queries.Tables.Writer.WriteAsync(new Append("old", 0, 1, [old]));
+        await app.Entity("new").PersistAsync(Red("b"));
+
+        var behind = await CheckAsync();
+
+        Assert.Equal(HealthStatus.Degraded, behind.Status);
+        Assert.StartsWith("2 events behind, with a delay of ", behind.Description);
+        var gauges = await ReadGaugesAsync();
+        Assert.Equal(2, gauges["tikv.projection.lag"]);
+        Assert.InRange(gauges["tikv.projection.delay"], 70, 300);
+        release.SetResult("");
+        await CaughtUpAsync(services, _model.Name);
+        Assert.Equal(HealthStatus.Healthy, (await CheckAsync()).Status);
+
+        async Task<HealthReportEntry> CheckAsync() =>
+            (await health.CheckHealthAsync(check => check.Tags.Contains("projection"))).Entries.Single().Value;
+    }
+
+    [Theory]
+    [InlineData(false, 5, 3600)]
+    [InlineData(true, 5, 5)]
+    [InlineData(true, 90, 90)]
+    public void Delay_of_a_rebuild_counts_from_its_last_step(bool isRebuilding, int idleSeconds, int delaySeconds)
+    {
+        var now = DateTimeOffset.UnixEpoch.AddDays(1);
+        var request = new RebuildRequest("", now.AddMinutes(-10), Events: isRebuilding ? 8 : 7);
+        var state = new ProjectionState(Offset: 7, Request: request, AdvancedAt: now.AddSeconds(-idleSeconds));
+
+        Assert.Equal(TimeSpan.FromSeconds(delaySeconds), state.DelayAt(now, oldestEvent: now.AddHours(-1)));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Handler_waits_for_no_read_that_was_prefetched_or_that_its_entity_has_made_before(bool prefetches)
+    {
+        var handler = prefetches ? new Prefetcher() : new WaitCounter();
+        var (app, services) = await StartAsync(all =>
+            all.AddSingleton(handler).AddTikvProjection<WaitCounter>(_model.Name, "red")
+        );
+        await using var disposal = app;
+        var entities = Enumerable.Range(0, 20).Select(i => app.Entity($"{i}")).ToList();
+        for (var round = 0; round < 3; round++)
+        {
+            await Task.WhenAll(entities.Select(entity => entity.PersistAsync(Red("a"))));
+            await CaughtUpAsync(services, _model.Name);
+        }
+
+        // A get may also wait for the table's definition, whose lease ends now and then.
+        Assert.InRange(handler.Waits, 0, (prefetches ? 0 : entities.Count) + 5);
+        Assert.Equal("aaa", (await WaitCounter.Statements.GetAsync(_client.Transactions, "7"))!.Text);
+    }
+
+    [Fact]
     public async Task Example_renames_a_projection()
     {
         var (old, services) = await StartAsync(s =>
@@ -424,6 +491,34 @@ public sealed class ProjectionTests(SharedCluster shared) : IAsyncLifetime
             },
             () => $"{name} has another status than {status}"
         );
+    }
+
+    private async Task<Dictionary<string, double>> ReadGaugesAsync()
+    {
+        var values = new Dictionary<string, double>();
+        using var listener = new MeterListener();
+        listener.InstrumentPublished = (instrument, _) =>
+        {
+            if (instrument.Name.StartsWith("tikv.projection.", StringComparison.Ordinal))
+                listener.EnableMeasurementEvents(instrument);
+        };
+        listener.SetMeasurementEventCallback<double>(
+            (gauge, value, tags, _) =>
+            {
+                if (tags[0].Value as string == _model.Name)
+                    values[gauge.Name] = value;
+            }
+        );
+        listener.Start();
+        await Eventually.TrueAsync(
+            () =>
+            {
+                listener.RecordObservableInstruments();
+                return Task.FromResult(values.Count == 2);
+            },
+            "the gauges have values"
+        );
+        return values;
     }
 
     private ProjectionStore Store()
@@ -493,6 +588,37 @@ public sealed class ProjectionTests(SharedCluster shared) : IAsyncLifetime
             await _notes.BatchDeleteAsync(transaction, page.Items.Select(_notes.KeyOf), token);
             return page.Items.Count;
         }
+    }
+
+    private sealed record Statement(string Account, string Text);
+
+    /// <summary>Appends each event to its entity's record, and counts the reads that had to wait for a store.</summary>
+    private class WaitCounter : IProjectionHandler
+    {
+        public static readonly TikvTable<Statement, string> Statements = new("statement", s => s.Account);
+
+        public int Waits { get; private set; }
+
+        public async Task HandleAsync(ITransaction transaction, EventEnvelope envelope, CancellationToken token)
+        {
+            var reading = Statements.GetAsync(transaction, envelope.PersistenceId, token);
+            Waits += reading.IsCompleted ? 0 : 1;
+            var text = (await reading)?.Text + envelope.Event;
+            await Statements.PutAsync(transaction, new Statement(envelope.PersistenceId, text), token);
+        }
+
+        public Task<int> ClearAsync(ITransaction transaction, CancellationToken token) => Task.FromResult(0);
+    }
+
+    private sealed class Prefetcher : WaitCounter, IProjectionHandler
+    {
+        // begin
+        public Task PrefetchAsync(
+            ITransactionalReader reader,
+            IReadOnlyList<EventEnvelope> envelopes,
+            CancellationToken cancellationToken
+        ) => Statements.BatchGetAsync(reader, [.. envelopes.Select(e => e.PersistenceId)], cancellationToken);
+        // end
     }
 
     private sealed class OtherHandler(Model model) : Handler(model);

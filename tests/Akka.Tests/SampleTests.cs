@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Net;
 
 namespace TiKvActors.Akka.Tests;
 
@@ -53,6 +54,49 @@ public sealed class SampleTests(ITestOutputHelper output) : IAsyncDisposable
 
         await DepositDuringAsync(ReplaceAsync(2, isKilled: true), node: 1);
         await CheckAccountsAsync(minEvents: 1);
+    }
+
+    [Fact]
+    public async Task Each_address_has_one_member_and_each_trial_ends_while_each_node_is_killed()
+    {
+        const int Addresses = 300;
+        var members = new ConcurrentDictionary<int, string>();
+        await Task.WhenAll(_nodes.Select(StartAsync));
+        foreach (var victim in _nodes)
+        {
+            var options = new ParallelOptions { MaxDegreeOfParallelism = 20 };
+            await Parallel.ForAsync(0, Addresses, options, async (i, _) =>
+            {
+                if (i == Addresses / 2)
+                    await StopAsync(victim);
+                // Two members compete for each address.
+                var address = (victim * Addresses) + i;
+                await Task.WhenAll(RegisterAsync($"a{address}", address), RegisterAsync($"b{address}", address));
+            });
+            await StartAsync(victim);
+
+            Task RegisterAsync(string id, int address) =>
+                Eventually.TrueAsync(() => TryRegisterAsync(id, address), $"a response of member {id}");
+
+            async Task<bool> TryRegisterAsync(string id, int address)
+            {
+                var url = Url((victim % 3) + 1, $"members/{id}/{address}@example.org?trialSeconds=3");
+                using var response = await _http.PostAsync(url, content: null);
+                Assert.True(!response.IsSuccessStatusCode || members.TryAdd(address, id), $"{address} has two members");
+                return response.IsSuccessStatusCode || response.StatusCode == HttpStatusCode.Conflict;
+            }
+        }
+
+        Assert.Equal(_nodes.Length * Addresses, members.Count);
+        foreach (var (address, id) in members)
+            await Eventually.TrueAsync(() => HasEndedAsync(id, address), $"the end of the trial of {id}");
+
+        async Task<bool> HasEndedAsync(string id, int address)
+        {
+            using var response = await _http.GetAsync(Url(1, $"members/{id}"));
+            var expected = $$"""{"email":"{{address}}@example.org","isOnTrial":false}""";
+            return await response.Content.ReadAsStringAsync() == expected;
+        }
     }
 
     private async Task ReplaceAsync(int node, bool isKilled)

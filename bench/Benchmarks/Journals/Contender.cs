@@ -1,107 +1,122 @@
 using System.Diagnostics;
 using Akka.Actor;
+using Akka.Cluster.Hosting;
+using Akka.Cluster.Sharding;
 using Akka.Hosting;
-using Akka.Persistence;
-using Akka.Persistence.Journal;
 using Akka.Persistence.Query;
+using Akka.Remote.Hosting;
 using Akka.Streams.Dsl;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Benchmarks.Journals;
 
-/// <summary>
-/// An actor system with one of the journals. An event has 100 bytes, and begins with the time at which it was sent.
-/// </summary>
-internal sealed class Contender(IHost host, string readJournal) : IAsyncDisposable
+/// <summary>An Akka cluster of one member, with sharded entities on one of the journals.</summary>
+internal sealed class Contender(IHost host, string readJournal, IReadModel model) : IAsyncDisposable
 {
+    private const int Entities = 1000;
+
     private static readonly TimeSpan _duration = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(5);
 
     private readonly ActorSystem _system = host.Services.GetRequiredService<ActorSystem>();
+    private readonly IActorRef _region = host.Services.GetRequiredService<ActorRegistry>().Get<Counter>();
+    private readonly string[] _ids = [.. Enumerable.Range(0, Entities).Select(_ => NewName())];
     private string? _longHistory;
 
-    public static async Task<Contender> StartAsync(string readJournal, Action<AkkaConfigurationBuilder> addPlugin)
+    /// <summary>Starts the actor system, and all its entities.</summary>
+    public static async Task<Contender> StartAsync(
+        string readJournal,
+        Action<AkkaConfigurationBuilder> addPlugin,
+        IReadModel model
+    )
     {
-        var host = new HostBuilder()
-            .ConfigureServices(services =>
-                services.AddAkka("bench", akka =>
-                    addPlugin(akka.AddHocon("akka.loglevel = WARNING", HoconAddMode.Prepend))
-                )
-            )
-            .Build();
+        var host = new HostBuilder().ConfigureServices(services => services.AddAkka("bench", Configure)).Build();
         await host.StartAsync();
-        return new Contender(host, readJournal);
+        var contender = new Contender(host, readJournal, model);
+        var cluster = AkkaCluster.Get(contender._system);
+        await cluster.JoinAsync(cluster.SelfAddress);
+        await Task.WhenAll(contender._ids.Select(id => contender.AskAsync(new Add(id, Events: 0))));
+        return contender;
+
+        void Configure(AkkaConfigurationBuilder akka) =>
+            addPlugin(
+                akka.AddHocon("akka.loglevel = ERROR", HoconAddMode.Prepend)
+                    .WithRemoting("127.0.0.1", port: 0)
+                    .WithClustering()
+                    .WithShardRegion<Counter>(
+                        "counter",
+                        id => Props.Create(() => new Counter(id)),
+                        HashCodeMessageExtractor.Create(30, message => (message as Add)?.Id),
+                        new ShardOptions { StateStoreMode = StateStoreMode.DData, ShouldPassivateIdleEntities = false }
+                    )
+            );
     }
 
-    /// <summary>Returns the events a second of entities that each persist one event at a time.</summary>
-    public async Task<double> WriteAsync(int entities, string? tag)
+    /// <summary>Returns the commands a second of callers that each wait for one event at a time.</summary>
+    public async Task<double> CommandAsync(int callers, bool isTagged)
     {
-        var actors = await StartEntitiesAsync(entities);
+        var tag = isTagged ? NewName() : null;
         var watch = Stopwatch.StartNew();
-        var counts = await Task.WhenAll(
-                actors.Select(async actor =>
-                {
-                    var written = 0L;
-                    while (watch.Elapsed < _duration)
-                        written = await actor.Ask<long>(Events(1, tag));
-                    _system.Stop(actor);
-                    return written;
-                })
-            )
-            .WaitAsync(_timeout);
-        return counts.Sum() / watch.Elapsed.TotalSeconds;
+        return await SendAsync(callers, tag, _ => watch.Elapsed < _duration) / watch.Elapsed.TotalSeconds;
     }
 
-    /// <summary>
-    /// Returns the 99th percentile of the milliseconds from a command to the arrival of its event in a live query.
-    /// </summary>
+    /// <summary>Returns the events a second with which a new projection applies a backlog.</summary>
+    public async Task<double> ProjectAsync()
+    {
+        const int Backlog = 20_000;
+        var tag = NewName();
+        await SendAsync(callers: 32, tag, sent => sent < Backlog);
+        var watch = Stopwatch.StartNew();
+        await model.ProjectAsync(_system, tag, Backlog).WaitAsync(_timeout);
+        return Backlog / watch.Elapsed.TotalSeconds;
+    }
+
+    /// <summary>Returns the 99th percentile of the milliseconds that an event takes to a live query.</summary>
     public async Task<double> FollowAsync()
     {
-        const int count = 3000,
-            perTick = 5,
-            unmeasured = 500;
+        const int Count = 3000;
+        const int PerTick = 5;
+        const int Unmeasured = 500;
         var tag = NewName();
-        var actors = await StartEntitiesAsync(100);
         var query = _system
             .ReadJournalFor<IEventsByTagQuery>(readJournal)
             .EventsByTag(tag, Offset.NoOffset())
-            .Take(count)
+            .Take(Count)
             .Select(envelope =>
                 Stopwatch.GetElapsedTime(BitConverter.ToInt64((byte[])envelope.Event)).TotalMilliseconds
             )
             .RunWith(Sink.Seq<double>(), _system);
         using var ticks = new PeriodicTimer(TimeSpan.FromMilliseconds(10));
-        for (var i = 0; i < count; i++)
+        for (var i = 0; i < Count; i++)
         {
-            if (i % perTick == 0)
+            if (i % PerTick == 0)
                 await ticks.WaitForNextTickAsync();
-            actors[i % actors.Length].Tell(Events(1, tag), ActorRefs.Nobody);
+            _region.Tell(new Add(_ids[i % Entities], Events: 1, tag), ActorRefs.Nobody);
         }
 
-        var delays = (await query.WaitAsync(_timeout)).Skip(unmeasured).Order().ToList();
-        Array.ForEach(actors, _system.Stop);
+        var delays = (await query.WaitAsync(_timeout)).Skip(Unmeasured).Order().ToList();
         return delays[delays.Count * 99 / 100];
     }
 
     /// <summary>Returns the milliseconds that an entity takes to recover 100,000 events.</summary>
     public async Task<double> RecoverAsync()
     {
-        const int count = 100_000,
-            perWrite = 500;
+        const int Count = 100_000;
+        const int PerWrite = 500;
         if (_longHistory is null)
         {
-            var writer = Start(_longHistory = NewName());
-            for (var i = 0; i < count; i += perWrite)
-                await writer.Ask<long>(Events(perWrite, tag: null), _timeout);
-            await writer.GracefulStop(_timeout);
+            _longHistory = NewName();
+            for (var i = 0; i < Count; i += PerWrite)
+                await AskAsync(new Add(_longHistory, PerWrite));
         }
 
         var watch = Stopwatch.StartNew();
-        var actor = Start(_longHistory);
-        var recovered = await actor.Ask<long>("count", _timeout);
+        var actor = _system.ActorOf(Props.Create(() => new Counter(_longHistory)));
+        var recovered = await actor.Ask<long>(new Add(_longHistory, Events: 0), _timeout);
         _system.Stop(actor);
-        return recovered == count
+        return recovered == Count
             ? watch.Elapsed.TotalMilliseconds
             : throw new InvalidDataException($"{recovered} events were recovered");
     }
@@ -112,53 +127,27 @@ internal sealed class Contender(IHost host, string readJournal) : IAsyncDisposab
         host.Dispose();
     }
 
-    private static string NewName() => Guid.NewGuid().ToString();
+    private static string NewName() => $"{Guid.NewGuid():N}";
 
-    private static object[] Events(int count, string? tag) =>
-        [
-            .. Enumerable
-                .Range(0, count)
-                .Select(
-                    object (_) =>
-                    {
-                        var bytes = new byte[100];
-                        Random.Shared.NextBytes(bytes);
-                        BitConverter.TryWriteBytes(bytes, Stopwatch.GetTimestamp());
-                        return tag is null ? bytes : new Tagged(bytes, [tag]);
-                    }
-                ),
-        ];
+    private Task<long> AskAsync(Add command) => _region.Ask<long>(command, _timeout);
 
-    private IActorRef Start(string id) => _system.ActorOf(Props.Create(() => new Counter(id)));
-
-    private async Task<IActorRef[]> StartEntitiesAsync(int count)
+    /// <summary>Sends commands to the entities in rotation, and returns their number.</summary>
+    /// <param name="continues">Gets the number of commands before the next one.</param>
+    private async Task<int> SendAsync(int callers, string? tag, Func<int, bool> continues)
     {
-        var actors = Enumerable.Range(0, count).Select(_ => Start(NewName())).ToArray();
-        await Task.WhenAll(actors.Select(actor => actor.Ask<long>("count", _timeout)));
-        return actors;
-    }
+        var issued = 0;
+        var counts = await Task.WhenAll(Enumerable.Range(0, callers).Select(_ => CallAsync()));
+        return counts.Sum();
 
-    private sealed class Counter : ReceivePersistentActor
-    {
-        private long _count;
-
-        public Counter(string id)
+        async Task<int> CallAsync()
         {
-            PersistenceId = id;
-            Recover<byte[]>(_ => _count++);
-            Command<string>(_ => Sender.Tell(_count));
-            Command<object[]>(events =>
+            for (var own = 0; ; own++)
             {
-                var last = _count + events.Length;
-                PersistAll(events, _ =>
-                {
-                    _count++;
-                    if (_count == last)
-                        Sender.Tell(_count);
-                });
-            });
+                var number = Interlocked.Increment(ref issued) - 1;
+                if (!continues(number))
+                    return own;
+                await AskAsync(new Add(_ids[number % Entities], Events: 1, tag));
+            }
         }
-
-        public override string PersistenceId { get; }
     }
 }

@@ -2,6 +2,10 @@ using System.CommandLine;
 using Akka.Hosting;
 using Akka.Persistence.Sql.Hosting;
 using Akka.Persistence.Sql.Query;
+using TiKvActors.Benchmarks.Comparison;
+using TiKvActors.Benchmarks.Postgres;
+using TiKvActors.Client;
+using TiKvActors.Host.Commands.Common;
 using TiKvActors.Persistence;
 
 namespace TiKvActors.Benchmarks.Journals;
@@ -9,65 +13,101 @@ namespace TiKvActors.Benchmarks.Journals;
 /// <summary>The command <c>./tkv measure journals</c>.</summary>
 internal static class JournalsCommand
 {
+    /// <summary>The turns that don't count, while .NET compiles the code.</summary>
+    private const int Warmups = 2;
+
+    /// <summary>Its queries poll as often as ours. Both its defaults are 1 s.</summary>
+    private const string SqlPolling =
+        $"{SqlReadJournal.Identifier} {{ refresh-interval = 50ms, journal-sequence-retrieval.query-delay = 50ms }}";
+
+    private static readonly Work[] _works =
+    [
+        new("commands", "commands a second, 32 callers", journal => journal.CommandAsync(32, isTagged: true)),
+        new("commands", "the same, without a tag", journal => journal.CommandAsync(32, isTagged: false)),
+        new("caller", "commands a second, 1 caller", journal => journal.CommandAsync(1, isTagged: true)),
+        new("projection", "events a second of a projection", journal => journal.ProjectAsync()),
+        new("query", "p99 delay of a live query, in ms", journal => journal.FollowAsync()),
+        new("recovery", "recovery of 100,000 events, in ms", journal => journal.RecoverAsync()),
+    ];
+
     public static Command Create()
     {
-        var tikv = new Argument<string>("TIKV") { Description = "Connection string of an empty cluster" };
-        var postgres = new Argument<string>("POSTGRESQL") { Description = "Connection string of an empty database" };
-        var command = new Command("journals", "Compare the persistence plugin with Akka.Persistence.Sql on PostgreSQL")
+        var names = new Argument<string[]>("WORK") { Description = "What to measure; by default everything" };
+        names.AcceptOnlyFromAmong([.. _works.Select(work => work.Name).Distinct()]);
+        var rounds = NumberOptions.Option("--rounds", "Number of turns that each database gets", 3, 1, 99);
+        var cluster = new Option<bool>("--cluster") { Description = "Three nodes, and a PostgreSQL with two standbys" };
+        var command = new Command(
+            "journals",
+            """
+            Compare the persistence plugin with Akka.Persistence.Sql on PostgreSQL
+
+            It starts an embedded node and one PostgreSQL, and 1,000 sharded entities on each.
+
+            Example: ./tkv measure journals commands projection --cluster
+            """
+        )
         {
-            tikv,
-            postgres,
+            names,
+            rounds,
+            cluster,
         };
         command.SetAction(
-            (parsed, cancellation) =>
-                RunAsync(parsed.GetRequiredValue(tikv), parsed.GetRequiredValue(postgres)).WaitAsync(cancellation)
+            async (parsed, cancellation) =>
+            {
+                var output = CommonOptions.TextOutput(parsed);
+                var isCluster = parsed.GetValue(cluster);
+                var chosen = parsed.GetValue(names) ?? [];
+                using var postgres = new PostgresServers(PostgresInstallation.Find(null));
+                await using var pool = postgres.Start(standbys: isCluster ? 2 : 0);
+                await using var servers = new OwnServers();
+                var shape = isCluster ? PostgresRun.Cluster : PostgresRun.Embedded;
+                var client = await servers.StartAsync(shape, settings: [], cancellation);
+                await using var ours = await StartOursAsync(client);
+                await using var theirs = await StartTheirsAsync(postgres.ConnectionString, new SqlReadModel(pool));
+                output.Line("| work | TiKvActors | range | PostgreSQL | range |\n| --- | ---: | ---: | ---: | ---: |");
+                foreach (var work in _works.Where(work => chosen.Length == 0 || chosen.Contains(work.Name)))
+                {
+                    output.Line(
+                        await CompareAsync(work, ours, theirs, parsed.GetValue(rounds)).WaitAsync(cancellation)
+                    );
+                    output.Flush();
+                }
+            }
         );
         return command;
     }
 
-    private static async Task RunAsync(string tikv, string postgres)
+    private static Task<Contender> StartOursAsync(ITikvClient client) =>
+        Contender.StartAsync(
+            TikvReadJournal.Identifier,
+            akka => akka.AddSetup(new TikvClientSetup(_ => client)).WithTikvPersistence(),
+            new OwnReadModel(client)
+        );
+
+    private static Task<Contender> StartTheirsAsync(string connectionString, SqlReadModel model) =>
+        Contender.StartAsync(
+            SqlReadJournal.Identifier,
+            akka =>
+                akka.WithSqlPersistence(connectionString, LinqToDB.ProviderName.PostgreSQL15)
+                    .AddHocon(SqlPolling, HoconAddMode.Prepend),
+            model
+        );
+
+    private static async Task<string> CompareAsync(Work work, Contender ours, Contender theirs, int rounds)
     {
-        await using var ours = await Contender.StartAsync(TikvReadJournal.Identifier, akka =>
-            akka.WithTikvPersistence(tikv)
-        );
-        await using var sql = await Contender.StartAsync(SqlReadJournal.Identifier, akka =>
-            akka.WithSqlPersistence(postgres, LinqToDB.ProviderName.PostgreSQL15)
-                // Its queries poll as often as ours. Both defaults are 1 s.
-                .AddHocon(
-                    $"{SqlReadJournal.Identifier} "
-                        + "{ refresh-interval = 50ms, journal-sequence-retrieval.query-delay = 50ms }",
-                    HoconAddMode.Prepend
-                )
-        );
-
-        Console.WriteLine("| work | TiKvActors | range | PostgreSQL | range |\n| --- | ---: | ---: | ---: | ---: |");
-        await CompareAsync("events a second, 1 entity", journal => journal.WriteAsync(entities: 1, tag: null));
-        await CompareAsync("p99 delay of a live tag query in ms, at 500 events a second", journal =>
-            journal.FollowAsync()
-        );
-        await CompareAsync("events a second, 1,000 entities", journal => journal.WriteAsync(entities: 1000, tag: null));
-        await CompareAsync("the same, each event with a tag", journal =>
-            journal.WriteAsync(entities: 1000, tag: "unread")
-        );
-        await CompareAsync("recovery of 100,000 events in ms", journal => journal.RecoverAsync());
-
-        async Task CompareAsync(string work, Func<Contender, Task<double>> measure)
+        var own = new List<double>();
+        var other = new List<double>();
+        for (var round = 0; round < Warmups + rounds; round++)
         {
-            const int warmups = 2,
-                rounds = 3;
-            var own = new List<double>();
-            var other = new List<double>();
-            for (var round = 0; round < warmups + rounds; round++)
-            {
-                own.Add(await measure(ours));
-                other.Add(await measure(sql));
-            }
-
-            Console.WriteLine(
-                $"| {work} | {Cells([.. own[warmups..].Order()])} | {Cells([.. other[warmups..].Order()])} |"
-            );
-
-            static string Cells(double[] sorted) => $"{sorted[rounds / 2]:N0} | {sorted[0]:N0} to {sorted[^1]:N0}";
+            own.Add(await work.MeasureAsync(ours));
+            other.Add(await work.MeasureAsync(theirs));
         }
+
+        return $"| {work.Title} | {Cells(own[Warmups..])} | {Cells(other[Warmups..])} |";
+
+        static string Cells(List<double> turns) =>
+            FormattableString.Invariant($"{Median.Of(turns):N0} | {turns.Min():N0} to {turns.Max():N0}");
     }
+
+    private sealed record Work(string Name, string Title, Func<Contender, Task<double>> MeasureAsync);
 }

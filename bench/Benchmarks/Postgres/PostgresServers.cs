@@ -24,6 +24,9 @@ internal sealed class PostgresServers(PostgresInstallation installation) : IDisp
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("tkv-postgres-");
     private readonly string _password = RandomNumberGenerator.GetHexString(32);
 
+    /// <summary>That of the primary, with its password; empty before the start.</summary>
+    public string ConnectionString { get; private set; } = "";
+
     /// <summary>Starts the servers. If there are standbys, a commit waits until one of them has synced it.</summary>
     /// <returns>A pool of connections to the primary, which prepares every statement.</returns>
     /// <exception cref="CommandException">A server did not start.</exception>
@@ -72,21 +75,20 @@ internal sealed class PostgresServers(PostgresInstallation installation) : IDisp
             StartServer(name, ports[i]);
         }
 
-        return NpgsqlDataSource.Create(
-            new NpgsqlConnectionStringBuilder
-            {
-                Host = Address,
-                Port = ports[0],
-                Username = Role,
-                Password = _password,
-                Database = "postgres",
-                MaxPoolSize = MaxCallers,
-                MaxAutoPrepare = 20,
-                AutoPrepareMinUsages = 1,
-                NoResetOnClose = true,
-                Enlist = false,
-            }
-        );
+        ConnectionString = new NpgsqlConnectionStringBuilder
+        {
+            Host = Address,
+            Port = ports[0],
+            Username = Role,
+            Password = _password,
+            Database = "postgres",
+            MaxPoolSize = MaxCallers,
+            MaxAutoPrepare = 20,
+            AutoPrepareMinUsages = 1,
+            NoResetOnClose = true,
+            Enlist = false,
+        }.ConnectionString;
+        return NpgsqlDataSource.Create(ConnectionString);
     }
 
     /// <summary>

@@ -1,4 +1,5 @@
 using TiKvActors.Persistence;
+using TiKvActors.Persistence.Plugins;
 using TiKvActors.Persistence.Rows;
 using TiKvActors.Protocol.Kvrpcpb;
 
@@ -166,6 +167,41 @@ public sealed class EventIndexTests
             Assert.Equal(20, await process.Indexes.NumberAsync(_tag, default));
         });
 
+    [Fact]
+    public void Append_takes_a_timestamp_and_a_prewrite() =>
+        _time.Run(async () =>
+        {
+            var process = Open(await _cluster.ConnectAsync());
+            await process.WriteAsync("a", 1);
+            _cluster.KvRequests.Clear();
+            _cluster.PdRequests.Clear();
+
+            await process.WriteAsync("a", 2);
+
+            Assert.IsType<PrewriteRequest>(Assert.Single(_cluster.KvRequests).Request);
+            Assert.Single(_cluster.PdRequests);
+        });
+
+    [Fact]
+    public void Attached_function_that_hangs_is_rejected_after_a_minute_and_stores_nothing() =>
+        _time.Run(async () =>
+        {
+            var client = await _cluster.ConnectAsync();
+            var process = Open(client);
+            var writer = new AttachedWriter(client, new(client), process.Writer);
+            var hanging = new AttachedWrites(async transaction =>
+            {
+                await transaction.PutAsync("record", "");
+                await new TaskCompletionSource().Task;
+            });
+
+            var rejection = await writer.WriteAsync(new Append("a", 0, 1, [new(1, new EventRow())]), hanging);
+
+            Assert.IsType<TimeoutException>(rejection);
+            Assert.Null(_cluster.TxnValue("record"));
+            await process.WriteAsync("a", 2);
+        });
+
     /// <summary>Applications have these keys on their disks.</summary>
     [Fact]
     public void Layout_of_keys_is_stable() =>
@@ -203,9 +239,11 @@ public sealed class EventIndexTests
         }
     }
 
-    private Process Open(FlakyLink link)
+    private Process Open(FlakyLink link) => Open(link.Client);
+
+    private Process Open(TikvClient client)
     {
-        var transactions = link.Client.Transactions;
+        var transactions = client.Transactions;
         var indexes = new EventIndexes(transactions, _keys);
         return new Process(
             new EventTable(transactions, _keys),

@@ -11,7 +11,7 @@ namespace TiKvActors.Repository.Tests.Metrics;
 public partial class MetricNameTests(SharedPlayground cluster)
 {
     /// <summary>Begins the gauges of queues, which no node has.</summary>
-    private const string OfApplications = "tikv_queue_";
+    private static readonly string[] _ofApplications = ["tikv_queue_", "tikv_projection_"];
 
     /// <summary>The labels that Prometheus adds.</summary>
     private static readonly string[] _targetLabels = ["instance", "job"];
@@ -40,7 +40,7 @@ public partial class MetricNameTests(SharedPlayground cluster)
         MetricsPage.Create(scrape).Check();
         var variable = DeployFiles.Dashboard["templating"]!["list"]!.AsArray().Single(v => $"{v!["name"]}" == "node")!;
         var queries = DeployFiles
-            .PanelQueries.Concat(DeployFiles.Alerts.Where(alert => !alert.Expression.Contains(OfApplications)))
+            .PanelQueries.Concat(DeployFiles.Alerts.Where(alert => !_ofApplications.Any(alert.Expression.Contains)))
             .Append(new("node", $"{variable["query"]}", ""));
         Assert.Empty(
             queries.SelectMany(query => Mistakes(query, scrape).Select(mistake => $"{query.Owner}: {mistake}"))

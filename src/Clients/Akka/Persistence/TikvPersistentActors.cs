@@ -15,8 +15,8 @@ public static class TikvPersistentActors
     /// </summary>
     /// <param name="actor">The actor that is calling.</param>
     /// <param name="writes">
-    /// Runs off the actor, so it must not use the actor's state or context. It may run again after a conflict, and never
-    /// runs in a recovery. It cannot commit the transaction, or use savepoints.
+    /// Runs off the actor, so it must not use the actor's state or context. It may run again after a conflict, and
+    /// never runs in a recovery. It cannot commit the transaction, or use savepoints.
     /// </param>
     /// <param name="handler">Runs on the actor, once the event is stored.</param>
     /// <exception cref="InvalidOperationException">The actor is recovering, or has another journal plugin.</exception>

@@ -52,7 +52,7 @@ internal interface ILayeredTransaction : ITransaction, IClientReader
     Task<ISnapshot> FixSnapshotAsync(CancellationToken cancellationToken);
 
     /// <summary>
-    /// Reads keys all at once, up to a size limit and without validation. From now on, a repeated read needs no request.
+    /// Reads keys at once, up to a size limit and without validation. From now on, a repeated read needs no request.
     /// </summary>
     Task PrefetchAsync(IEnumerable<ByteString> requestKeys, CancellationToken cancellationToken);
 

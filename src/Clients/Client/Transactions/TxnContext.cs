@@ -120,7 +120,7 @@ internal sealed class TxnContext
     public ValueTask<Call> StartReadAsync(CallDescription operation, CancellationToken cancellation) =>
         _connection.StartAsync(operation, RetrySafety.Read, cancellation);
 
-    /// <summary>Returns whether another client has the same cluster and keyspace. Both connect, if they haven't.</summary>
+    /// <summary>Returns whether another client has the same cluster and keyspace. Both clients connect.</summary>
     public async ValueTask<bool> HasSameKeysAsync(TxnContext other, CancellationToken cancellation)
     {
         if (other == this)

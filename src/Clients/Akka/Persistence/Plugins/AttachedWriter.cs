@@ -10,13 +10,13 @@ namespace TiKvActors.Persistence.Plugins;
 /// </summary>
 internal sealed record AttachedWrites(Func<ITransaction, Task> WriteAsync);
 
-/// <summary>Commits events together with the application's writes, in a transaction of their own. Thread-safe.</summary>
+/// <summary>Commits events with the application's writes, in a transaction of their own. Thread-safe.</summary>
 /// <param name="application">Its client, whose isolation and serializer the writes expect.</param>
 internal sealed class AttachedWriter(ITikvClient journal, Lazy<ITikvClient> application, EventWriter writer)
 {
     private static readonly TransactionOptions _options = new() { IgnoresAmbientTransaction = true };
 
-    /// <summary>A function that takes longer has failed. Otherwise its entity could neither go on nor recover.</summary>
+    /// <summary>A function that takes longer has failed. While it hangs, its entity can't even recover.</summary>
     private static readonly TimeSpan _functionTimeout = TimeSpan.FromMinutes(1);
 
     /// <returns>Why neither the events nor the writes are stored; null if both are.</returns>
@@ -53,8 +53,19 @@ internal sealed class AttachedWriter(ITikvClient journal, Lazy<ITikvClient> appl
         async Task AddBothAsync(ITransaction handle)
         {
             var transaction = ReaderHandle.Open(handle).Transaction!;
-            await CallAsync(attached, transaction).ConfigureAwait(false);
-            await writer.AddAsync(transaction, [append]).ConfigureAwait(false);
+            try
+            {
+                await CallAsync(attached, transaction).ConfigureAwait(false);
+                await writer.AddAsync(transaction, [append]).ConfigureAwait(false);
+            }
+            catch (InvalidOperationException e) when (!transaction.IsOpen)
+            {
+                throw new InvalidOperationException(
+                    "the function of PersistWith must not commit its transaction, roll it back, or catch an error "
+                        + "that ends it",
+                    e
+                );
+            }
         }
     }
 
@@ -70,14 +81,6 @@ internal sealed class AttachedWriter(ITikvClient journal, Lazy<ITikvClient> appl
         catch (TimeoutException) when (!call.IsCompleted)
         {
             throw new TimeoutException("the function of PersistWith has not returned within a minute");
-        }
-        catch (InvalidOperationException e) when (!transaction.IsOpen)
-        {
-            throw new InvalidOperationException(
-                "the function of PersistWith must not commit its transaction, roll it back, or catch an error that "
-                    + "ends it",
-                e
-            );
         }
     }
 }

@@ -135,8 +135,8 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
     }
 
     /// <summary>
-    /// Responds to each actor in the order of its requests. Akka's base class keeps the order of all actors, so one slow
-    /// write would hold up the responses to every other entity.
+    /// Responds to each actor in the order of its requests. Akka's base class keeps the order of all actors, so one
+    /// slow write would hold up the responses to every other entity.
     /// </summary>
     private Task WriteAndRespondAsync(WriteRequest request, IActorRef sender)
     {

@@ -53,7 +53,7 @@ internal sealed class ProjectionMonitor(
         if (status.Error is null && status.Delay < ProjectionState.MaxDelay)
             return HealthCheckResult.Healthy(behind, data);
         var problem = status.Error is null
-            ? $"{behind}, with a delay of {status.Delay.TotalSeconds:F0} s: its handler is too slow, or no instance runs it"
+            ? $"{behind}, with a delay of {status.Delay.TotalSeconds:F0} s: it is too slow, or no instance runs it"
             : $"stopped: {status.Error}";
         return new HealthCheckResult(context.Registration.FailureStatus, problem, exception: null, data);
     }

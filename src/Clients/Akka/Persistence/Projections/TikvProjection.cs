@@ -18,8 +18,8 @@ public interface IProjectionHandler
     Task HandleAsync(ITransaction transaction, EventEnvelope envelope, CancellationToken cancellationToken);
 
     /// <summary>
-    /// Reads at once what <see cref="HandleAsync"/> will get for a batch of events, which then needs no requests. Without
-    /// this, the projection fetches only the keys that each entity's previous event has read.
+    /// Reads at once what <see cref="HandleAsync"/> will get for a batch of events, which then needs no requests.
+    /// Without this, the projection fetches only the keys that each entity's previous event has read.
     /// </summary>
     /// <param name="reader">The snapshot of the batch's transaction. What it reads causes no conflicts.</param>
     Task PrefetchAsync(

@@ -29,7 +29,7 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
     /// </summary>
     private readonly ConcurrentDictionary<IndexName, Watermark> _watermarks = new();
 
-    /// <summary>Adds pointers to their outboxes, and limits the commit of a transaction that has its timestamp.</summary>
+    /// <summary>Adds pointers to their outboxes, and limits the commit. The transaction has its timestamp.</summary>
     public async Task AddAsync(
         ILayeredTransaction transaction,
         IEnumerable<(IndexName Index, Pointer Pointer)> pointers

@@ -146,7 +146,7 @@ internal sealed class EventWriter(
         }
     }
 
-    /// <summary>Commits the writes whose entities are current. The others fail, and are removed from the list.</summary>
+    /// <summary>Commits the writes of current incarnations. The others fail, and leave the list.</summary>
     private async Task CommitAsync(List<Write> writes)
     {
         while (writes.Count > 0)
