@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.IO.Hashing;
+using System.Text;
 using TiKvActors.Client;
 
 namespace TiKvActors.Persistence.Rows;
@@ -23,6 +24,14 @@ internal readonly record struct IndexName(char Kind, string Tag)
 internal sealed class KeyLayout(TikvBytes prefix)
 {
     private const int MaxNameBytes = 1024;
+    private const int FrontBytes = 4;
+
+    /// <summary>The key prefixes of events and of snapshots. Both have the entities in the same order.</summary>
+    public byte[][] EntityPrefixes =>
+        [
+            [.. prefix.Span, (byte)'e'],
+            [.. prefix.Span, (byte)'s'],
+        ];
 
     public byte[] Event(string id, long sequenceNr) => Key('e', id, 'e', sequenceNr);
 
@@ -52,6 +61,21 @@ internal sealed class KeyLayout(TikvBytes prefix)
 
     public static long StartTsOf(byte[] outboxKey) => BinaryPrimitives.ReadInt64BigEndian(outboxKey.AsSpan(^16));
 
+    /// <summary>Decodes what follows one of the <see cref="EntityPrefixes"/> in a key.</summary>
+    /// <returns>
+    /// The persistence id, and a suffix that is above all those of its entity and below those of the next one. For a
+    /// key that is not the plugin's, null and the suffix itself.
+    /// </returns>
+    public static (string? Id, byte[] End) EntityOf(byte[] suffix)
+    {
+        var front = suffix.Length < FrontBytes ? 0 : BinaryPrimitives.ReadUInt32BigEndian(suffix);
+        var part = FrontBytes + (ushort)front;
+        if (part >= suffix.Length || !char.IsAsciiLetterLower((char)suffix[part]))
+            return (null, suffix);
+        var text = suffix.AsSpan(FrontBytes..part);
+        return front == FrontOf(text) ? (Encoding.UTF8.GetString(text), [.. suffix[..part], 0xFF]) : (null, suffix);
+    }
+
     /// <summary>Returns a persistence id or a tag in UTF-8.</summary>
     /// <exception cref="ArgumentException">The name is null, too long, or has an unpaired surrogate.</exception>
     public static TikvBytes Encode(string name) =>
@@ -61,11 +85,13 @@ internal sealed class KeyLayout(TikvBytes prefix)
                 $"a persistence id or a tag has at most {MaxNameBytes} bytes, but \"{name[..40]}...\" has more"
             );
 
+    private static uint FrontOf(ReadOnlySpan<byte> name) => (Crc32.HashToUInt32(name) << 16) | (uint)name.Length;
+
     private byte[] Key(char kind, string name, char part, params ReadOnlySpan<long> numbers)
     {
         var text = Encode(name).Span;
-        Span<byte> front = stackalloc byte[4];
-        BinaryPrimitives.WriteUInt32BigEndian(front, (Crc32.HashToUInt32(text) << 16) | (uint)text.Length);
+        Span<byte> front = stackalloc byte[FrontBytes];
+        BinaryPrimitives.WriteUInt32BigEndian(front, FrontOf(text));
         Span<byte> back = stackalloc byte[8 * numbers.Length];
         for (var i = 0; i < numbers.Length; i++)
             BinaryPrimitives.WriteInt64BigEndian(back[(8 * i)..], Math.Max(0, numbers[i]));

@@ -69,17 +69,40 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
         if (row is null)
             return null;
         fence?.NoteSequenceNr(sequenceNr);
-        using var data = new MemoryStream();
-        for (var i = 0; i < row.Chunks; i++)
-        {
-            data.Write(
-                await view.GetAsync(keys.Chunk(id, sequenceNr, i), cancellationToken).ConfigureAwait(false)
-                    ?? throw new InvalidDataException($"chunk {i} of snapshot {sequenceNr} of \"{id}\" is missing")
-            );
-        }
-
-        row.Payload.Data = UnsafeByteOperations.UnsafeWrap(data.GetBuffer().AsMemory(0, (int)data.Length));
+        row.Payload.Data = await ReadDataAsync(view, id, sequenceNr, row.Chunks, int.MaxValue, cancellationToken)
+            .ConfigureAwait(false);
         return new LoadedSnapshot(sequenceNr, row.Timestamp, row.Payload);
+    }
+
+    /// <summary>Returns the first chunks of a snapshot, until they have <paramref name="enoughBytes"/>.</summary>
+    /// <exception cref="InvalidDataException">A chunk is missing.</exception>
+    public async Task<ByteString> ReadDataAsync(
+        IKeyReader reader,
+        string id,
+        long sequenceNr,
+        int chunks,
+        int enoughBytes,
+        CancellationToken cancellationToken
+    )
+    {
+        using var data = new MemoryStream();
+        for (var i = 0; i < chunks && data.Length < enoughBytes; i++)
+            data.Write(await ReadChunkAsync(reader, id, sequenceNr, i, cancellationToken).ConfigureAwait(false));
+        return UnsafeByteOperations.UnsafeWrap(data.GetBuffer().AsMemory(0, (int)data.Length));
+    }
+
+    /// <summary>Returns the size of a snapshot that has chunks. It reads only the last one.</summary>
+    /// <exception cref="InvalidDataException">That chunk is missing.</exception>
+    public async Task<long> MeasureAsync(
+        IKeyReader reader,
+        string id,
+        long sequenceNr,
+        int chunks,
+        CancellationToken cancellationToken
+    )
+    {
+        var last = await ReadChunkAsync(reader, id, sequenceNr, chunks - 1, cancellationToken).ConfigureAwait(false);
+        return ((chunks - 1L) * ChunkBytes) + last.Length;
     }
 
     /// <inheritdoc cref="ChangeAsync"/>
@@ -150,6 +173,16 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
         var head = fence.NextHead(transaction.ReadTimestamp);
         await transaction.PutAsync(keys.SnapshotHead(id), head.ToByteArray(), cancellationToken).ConfigureAwait(false);
     }
+
+    private async Task<byte[]> ReadChunkAsync(
+        IKeyReader reader,
+        string id,
+        long sequenceNr,
+        int chunk,
+        CancellationToken cancellationToken
+    ) =>
+        await reader.GetAsync(keys.Chunk(id, sequenceNr, chunk), cancellationToken).ConfigureAwait(false)
+        ?? throw new InvalidDataException($"chunk {chunk} of snapshot {sequenceNr} of \"{id}\" is missing");
 
     private async Task<SnapshotHead> ReadHeadAsync(IKeyReader reader, string id, CancellationToken cancellationToken) =>
         SnapshotHead.Parser.ParseFrom(
