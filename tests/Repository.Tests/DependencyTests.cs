@@ -40,7 +40,7 @@ public class DependencyTests
     [InlineData("Client", "", "Cronos DistributedLock Grpc.Core.Api Grpc.Net.Client")]
     [InlineData("Akka", "ActorProtocol Client", "Akka")]
     [InlineData("Backup", "Client", "AWSSDK Azure")]
-    [InlineData("WebConsole", "Client Cluster Regions", "")]
+    [InlineData("WebConsole", "Akka Client Cluster Regions", "")]
     [InlineData("Node", "ActorProtocol Actors Backup Client Cluster Placement Regions Storage WebConsole", "Akka Grpc")]
     [InlineData("Hosting", "Actors Akka Client Cluster Node Storage", "Akka Hyperion")]
     public void Project_uses_only_the_allowed_assemblies(string project, string projects, string packages)

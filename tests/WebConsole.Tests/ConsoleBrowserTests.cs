@@ -459,6 +459,11 @@ public sealed class ConsoleBrowserTests
         using var tables = await http.GetAsync("/tables");
         using var records = await http.GetAsync("/table?name=order");
         Assert.Equal((403, 403), ((int)tables.StatusCode, (int)records.StatusCode));
+        foreach (var url in new[] { "/journal", "/entity?id=cart", "/entry?id=cart&number=1", "/projections" })
+        {
+            using var journal = await http.GetAsync(url);
+            Assert.Equal(403, (int)journal.StatusCode);
+        }
 
         bool IsLoaded() =>
             File.ReadAllText($"/proc/{playground.Id}/maps").Contains("TiKvActors.WebConsole", StringComparison.Ordinal);

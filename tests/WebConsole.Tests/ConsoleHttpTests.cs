@@ -22,6 +22,8 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
     [InlineData("/backups", "Unfinished imports")]
     [InlineData("/data?kind=transactional", "Read-only")]
     [InlineData("/queues", "There are no queues here")]
+    [InlineData("/journal?prefix=absent/", "There are no entities under the key prefix")]
+    [InlineData("/projections", "There are no projections here")]
     [InlineData("/tables", "There are no tables here")]
     [InlineData("/key?key=absent&kind=transactional", "The key has no value")]
     [InlineData("/events?kind=membership", "joined the cluster")]
@@ -72,6 +74,12 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
             ("GET /data?prefix=%5Cq", 400, "malformed escape"),
             ("GET /data?prefix=a&from=b", 400, "begin with the prefix"),
             ("GET /data?kind=unknown", 400, "no unknown keys"),
+            ("GET /journal?keyspace=absent", 404, "no keyspace absent"),
+            ("GET /journal?after=x", 400, "continuation token"),
+            ("GET /journal?id=%5Cq", 400, "malformed escape"),
+            ("GET /entity", 400, "id is missing"),
+            ("GET /entity?id=absent", 404, "has no events or snapshots"),
+            ("GET /entry?id=absent&number=-1", 400, "whole number"),
             ("GET /tables?keyspace=absent", 404, "no keyspace absent"),
             ("GET /table", 400, "name is missing"),
             ("GET /table?name=absent", 404, "no table absent"),

@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.WebConsole.Web;
 
-/// <summary>Writes valid JSON for display. Numbers and repeated members stay as they are.</summary>
+/// <summary>Writes JSON, or its beginning, for display. Numbers and repeated members stay as they are.</summary>
 internal static partial class JsonText
 {
     /// <summary>Returns JSON with one member a line, cut after about <paramref name="maxChars"/>.</summary>
@@ -46,7 +46,7 @@ internal static partial class JsonText
         return KeyText.Escape(Encoding.UTF8.GetBytes(character)) == character ? character : escape.Value;
     }
 
-    [GeneratedRegex(""" "(?>[^"\\]+|\\.)*" | \{\} | \[\] | [-+.\w]+ | \S """, RegexOptions.IgnorePatternWhitespace)]
+    [GeneratedRegex(""" "(?>[^"\\]+|\\.)*"? | \{\} | \[\] | [-+.\w]+ | \S """, RegexOptions.IgnorePatternWhitespace)]
     private static partial Regex Token();
 
     [GeneratedRegex(@"\\\\|(?:\\u[dD][89abAB][0-9a-fA-F]{2})?\\u[0-9a-fA-F]{4}")]
