@@ -8,7 +8,8 @@ public sealed class CommandHelpTests
     [Theory]
     [InlineData(
         "--help",
-        @"\nRead and write:\n  raw +Read and write raw keys\n  txn .+\n  table .+\n  queue .+\n  watch .+\n\n"
+        @"\nRead and write:\n  raw +Read and write raw keys\n"
+            + @"  txn .+\n  table .+\n  queue .+\n  journal .+\n  watch .+\n\n"
     )]
     [InlineData("ctl -h", @"\nMonitor:\n  top .+\n  diagnose (.*\n)+  --timeout <SECONDS> .+ \[default: 20\]\n")]
     [InlineData("ctl config --help", @"tkv ctl config <command>.+\n\nCommands:\n  show .+\n  set .+\n")]

@@ -106,6 +106,7 @@ internal static class Tkv
             TxnCliCommand.Create(),
             TableCommand.Create(),
             QueueCommand.Create(),
+            JournalCommand.Create(),
             new WatchCommand().Create()
         );
         root.AddGroup(
