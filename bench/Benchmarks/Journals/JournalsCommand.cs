@@ -17,7 +17,7 @@ internal static class JournalsCommand
     private const int Warmups = 2;
 
     /// <summary>Its queries poll as often as ours. Both its defaults are 1 s.</summary>
-    private const string SqlPolling =
+    private static readonly string _sqlPolling =
         $"{SqlReadJournal.Identifier} {{ refresh-interval = 50ms, journal-sequence-retrieval.query-delay = 50ms }}";
 
     private static readonly Work[] _works =
@@ -89,7 +89,7 @@ internal static class JournalsCommand
             SqlReadJournal.Identifier,
             akka =>
                 akka.WithSqlPersistence(connectionString, LinqToDB.ProviderName.PostgreSQL15)
-                    .AddHocon(SqlPolling, HoconAddMode.Prepend),
+                    .AddHocon(_sqlPolling, HoconAddMode.Prepend),
             model
         );
 
