@@ -21,7 +21,9 @@ public class SimulationTests
         var level = SimLevel.Of(name);
         var coverage = new Coverage();
         var failures = new List<string>();
-        Parallel.For(1, Tier.Count(20, full: 3_000) + 1, seed =>
+        // Without a limit, the thread pool adds hundreds of threads, each with a cluster in memory.
+        var options = new ParallelOptions { MaxDegreeOfParallelism = Environment.ProcessorCount };
+        Parallel.For(1, Tier.Count(20, full: 3_000) + 1, options, seed =>
         {
             var result = level.Run(seed, null, level.DefaultSteps, null);
             lock (coverage)
