@@ -13,6 +13,9 @@ namespace TiKvActors.Benchmarks.Journals;
 /// <summary>A record for each entity with its number of events, and an index of that number.</summary>
 internal interface IReadModel
 {
+    /// <summary>Does what a database's own maintenance would have done since the events were written.</summary>
+    Task PrepareAsync() => Task.CompletedTask;
+
     /// <summary>Runs a new projection until it has committed all events of a tag, each exactly once.</summary>
     Task ProjectAsync(ActorSystem system, string tag, int events);
 }
@@ -80,10 +83,14 @@ internal sealed class SqlReadModel(NpgsqlDataSource pool) : IReadModel
     private const string SetOffset =
         "INSERT INTO offsets VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET position = $2";
 
+    public async Task PrepareAsync()
+    {
+        await using var command = pool.CreateCommand($"{Schema} ANALYZE");
+        await command.ExecuteNonQueryAsync();
+    }
+
     public async Task ProjectAsync(ActorSystem system, string tag, int events)
     {
-        await using (var create = pool.CreateCommand(Schema))
-            await create.ExecuteNonQueryAsync();
         await system
             .ReadJournalFor<SqlReadJournal>(SqlReadJournal.Identifier)
             .EventsByTag(tag, Offset.NoOffset())

@@ -16,9 +16,8 @@ internal sealed class ProjectionMonitor(
     /// <summary>The monitors of running applications, each with the token that ends its reads.</summary>
     private static readonly ConcurrentDictionary<ProjectionMonitor, CancellationToken> _running = [];
 
-    private readonly Lock _gate = new();
-    private Task<ProjectionStatus>? _reading;
-    private ProjectionStatus? _observed;
+    private volatile ProjectionStatus? _observed;
+    private int _isReading;
 
     static ProjectionMonitor()
     {
@@ -71,26 +70,25 @@ internal sealed class ProjectionMonitor(
             description
         );
 
-    /// <summary>
-    /// A gauge must not wait, so it reports what was read after the previous observation. A failed read leaves a gap,
-    /// and the health check names the cause.
-    /// </summary>
+    /// <summary>A gauge must not wait, so it reports what was read after the previous observation.</summary>
     private Measurement<double>[] Observe(Func<ProjectionStatus, double> valueOf, CancellationToken stopping)
     {
-        lock (_gate)
-        {
-            if (_reading is null or { IsCompleted: true })
-            {
-                _observed = _reading is { Exception: null, IsCompletedSuccessfully: true } ? _reading.Result : null;
-                _reading = Task.Run(() => GetStatusAsync(stopping));
-            }
+        if (Interlocked.Exchange(ref _isReading, 1) == 0)
+            _ = Task.Run(() => ReadForGaugesAsync(stopping));
+        KeyValuePair<string, object?>[] tags =
+        [
+            new("tikv.projection.name", projection.Name),
+            new("db.namespace", store.Context.Options.Keyspace ?? "DEFAULT"),
+        ];
+        return _observed is { } status ? [new Measurement<double>(valueOf(status), tags)] : [];
+    }
 
-            KeyValuePair<string, object?>[] tags =
-            [
-                new("tikv.projection.name", projection.Name),
-                new("db.namespace", store.Context.Options.Keyspace ?? "DEFAULT"),
-            ];
-            return _observed is null ? [] : [new Measurement<double>(valueOf(_observed), tags)];
-        }
+    /// <summary>A failed read leaves a gap in the gauges, and the health check names the cause.</summary>
+    private async Task ReadForGaugesAsync(CancellationToken stopping)
+    {
+        var reading = GetStatusAsync(stopping);
+        await ((Task)reading).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        _observed = reading.IsCompletedSuccessfully ? await reading.ConfigureAwait(false) : null;
+        Volatile.Write(ref _isReading, 0);
     }
 }
