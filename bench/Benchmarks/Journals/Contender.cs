@@ -67,7 +67,7 @@ internal sealed class Contender(IHost host, string readJournal, IReadModel model
     {
         const int Backlog = 20_000;
         var tag = NewName();
-        await SendAsync(callers: 32, tag, sent => sent < Backlog);
+        await SendAsync(callers: 256, tag, sent => sent < Backlog);
         await model.PrepareAsync();
         var watch = Stopwatch.StartNew();
         await model.ProjectAsync(_system, tag, Backlog).WaitAsync(_timeout);

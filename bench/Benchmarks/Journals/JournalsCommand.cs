@@ -13,8 +13,8 @@ namespace TiKvActors.Benchmarks.Journals;
 /// <summary>The command <c>./tkv measure journals</c>.</summary>
 internal static class JournalsCommand
 {
-    /// <summary>The turns that don't count, while .NET compiles the code.</summary>
-    private const int Warmups = 2;
+    /// <summary>The turns before the first row, while .NET compiles the code.</summary>
+    private const int Warmups = 5;
 
     /// <summary>Its queries poll as often as ours. Both its defaults are 1 s.</summary>
     private static readonly string _sqlPolling =
@@ -64,6 +64,7 @@ internal static class JournalsCommand
                 var client = await servers.StartAsync(shape, settings: [], cancellation);
                 await using var ours = await StartOursAsync(client);
                 await using var theirs = await StartTheirsAsync(postgres.ConnectionString, new SqlReadModel(pool));
+                await CompareAsync(_works[0], ours, theirs, Warmups).WaitAsync(cancellation);
                 output.Line("| work | TiKvActors | range | PostgreSQL | range |\n| --- | ---: | ---: | ---: | ---: |");
                 foreach (var work in _works.Where(work => chosen.Length == 0 || chosen.Contains(work.Name)))
                 {
@@ -97,13 +98,14 @@ internal static class JournalsCommand
     {
         var own = new List<double>();
         var other = new List<double>();
-        for (var round = 0; round < Warmups + rounds; round++)
+        // The first turn doesn't count.
+        for (var round = 0; round <= rounds; round++)
         {
             own.Add(await work.MeasureAsync(ours));
             other.Add(await work.MeasureAsync(theirs));
         }
 
-        return $"| {work.Title} | {Cells(own[Warmups..])} | {Cells(other[Warmups..])} |";
+        return $"| {work.Title} | {Cells(own[1..])} | {Cells(other[1..])} |";
 
         static string Cells(List<double> turns) =>
             FormattableString.Invariant($"{Median.Of(turns):N0} | {turns.Min():N0} to {turns.Max():N0}");

@@ -1,5 +1,4 @@
 using Akka.Persistence.Query;
-using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Client;
 using TiKvActors.Client.Locks;
@@ -22,8 +21,7 @@ internal sealed partial class ProjectionRunner(
     ILogger log
 ) : IBackgroundLoop
 {
-    private const int MaxBatchEvents = 128;
-    private const string DeletedRemedy = "if the read model is right without deleted events, set SkipsDeletedEvents";
+    private const int MaxBatchEvents = 512;
 
     private static readonly TimeSpan _firstPause = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan _longestPause = TimeSpan.FromSeconds(30);
@@ -86,7 +84,7 @@ internal sealed partial class ProjectionRunner(
         return deleted is null
             ? null
             : $"cannot be rebuilt, because event {deleted.Pointer.SequenceNr} of {deleted.Pointer.PersistenceId} "
-                + $"was deleted: {DeletedRemedy}";
+                + $"was deleted: {EventBatch.DeletedRemedy}";
     }
 
     /// <summary>
@@ -195,60 +193,47 @@ internal sealed partial class ProjectionRunner(
             cause
         );
 
+    private async Task ApplyAsync(IndexedEvent[] events, CancellationToken cancellation)
+    {
+        for (var done = 0; done < events.Length; )
+            done += await ApplyFirstAsync(events[done..], cancellation).ConfigureAwait(false);
+    }
+
     /// <summary>
     /// Halves a batch that fails, until it fits a transaction, or its failing event is alone. It stops at once at an
     /// event whose handler hangs, because each half would wait again.
     /// </summary>
-    private async Task ApplyAsync(IndexedEvent[] batch, CancellationToken cancellation)
+    /// <returns>The number of events that it has applied; at least one.</returns>
+    private async Task<int> ApplyFirstAsync(IndexedEvent[] events, CancellationToken cancellation)
     {
-        var current = 0;
+        var batch = new EventBatch(events, projection.Options, _reads, store.Time);
         try
         {
-            _state = await store.HandleAsync(_state, HandleAllAsync, cancellation).ConfigureAwait(false);
-            _pause = _firstPause;
-            if (Array.FindAll(batch, entry => entry.IsDeleted) is [{ Pointer: var first }, ..] deleted)
-                LogDeleted(projection.Name, deleted.Length, first.SequenceNr, first.PersistenceId);
+            _state = await store.HandleAsync(_state, HandleAsync, cancellation).ConfigureAwait(false);
         }
-        catch (TimeoutException e) when (current < batch.Length)
+        catch (TimeoutException e) when (batch.Handled < events.Length)
         {
-            if (current > 0)
-                await ApplyAsync(batch[..current], cancellation).ConfigureAwait(false);
-            throw CannotApply(batch[current], e);
+            await ApplyAsync(events[..batch.Handled], cancellation).ConfigureAwait(false);
+            throw CannotApply(events[batch.Handled], e);
         }
         catch (Exception e) when (e is not ProjectionMovedException && !cancellation.IsCancellationRequested)
         {
-            if (batch is [var failing])
+            if (events is [var failing])
                 throw CannotApply(failing, e);
-            await ApplyAsync(batch[..(batch.Length / 2)], cancellation).ConfigureAwait(false);
-            await ApplyAsync(batch[(batch.Length / 2)..], cancellation).ConfigureAwait(false);
+            await ApplyAsync(events[..(events.Length / 2)], cancellation).ConfigureAwait(false);
+            await ApplyAsync(events[(events.Length / 2)..], cancellation).ConfigureAwait(false);
+            return events.Length;
         }
 
-        async Task<ProjectionState> HandleAllAsync(ITransaction transaction, IProjectionHandler handler)
-        {
-            current = 0;
-            var layered = ReaderHandle.Open(transaction).Transaction!;
-            var events = Array.ConvertAll(batch, entry => entry.ReadEvents().ToList());
-            var predicted = _reads.Predict(batch.Select(entry => entry.Pointer.PersistenceId));
-            await layered.PrefetchAsync(predicted, cancellation).ConfigureAwait(false);
-            await handler
-                .PrefetchAsync(transaction.WithoutValidation(), [.. events.SelectMany(own => own)], cancellation)
-                .ConfigureAwait(false);
-            for (; current < batch.Length; current++)
-            {
-                if (batch[current].IsDeleted && !projection.Options.SkipsDeletedEvents)
-                    throw new InvalidOperationException($"it was deleted: {DeletedRemedy}");
-                var read = new List<ByteString>();
-                layered.OnGet = read.Add;
-                foreach (var envelope in events[current])
-                    await handler.HandleAsync(transaction, envelope, cancellation).ConfigureAwait(false);
-                layered.OnGet = null;
-                _reads.Remember(batch[current].Pointer.PersistenceId, read);
-            }
+        _pause = _firstPause;
+        if (Array.FindAll(events[..batch.Handled], entry => entry.IsDeleted) is [{ Pointer: var first }, ..] deleted)
+            LogDeleted(projection.Name, deleted.Length, first.SequenceNr, first.PersistenceId);
+        return batch.Handled;
 
-            return _state with
-            {
-                Offset = batch[^1].Offset,
-            };
+        async Task<ProjectionState> HandleAsync(ITransaction transaction, IProjectionHandler handler)
+        {
+            await batch.HandleAsync(transaction, handler, cancellation).ConfigureAwait(false);
+            return _state with { Offset = events[batch.Handled - 1].Offset };
         }
     }
 
