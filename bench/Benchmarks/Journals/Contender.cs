@@ -54,10 +54,10 @@ internal sealed class Contender(IHost host, string readJournal, IReadModel model
             );
     }
 
-    /// <summary>Returns the commands a second of callers that each wait for one event at a time.</summary>
-    public async Task<double> CommandAsync(int callers, bool isTagged)
+    /// <summary>Returns the commands a second of callers that each wait for one tagged event at a time.</summary>
+    public async Task<double> CommandAsync(int callers)
     {
-        var tag = isTagged ? NewName() : null;
+        var tag = NewName();
         var watch = Stopwatch.StartNew();
         return await SendAsync(callers, tag, _ => watch.Elapsed < _duration) / watch.Elapsed.TotalSeconds;
     }
@@ -134,7 +134,7 @@ internal sealed class Contender(IHost host, string readJournal, IReadModel model
 
     /// <summary>Sends commands to the entities in rotation, and returns their number.</summary>
     /// <param name="continues">Gets the number of commands before the next one.</param>
-    private async Task<int> SendAsync(int callers, string? tag, Func<int, bool> continues)
+    private async Task<int> SendAsync(int callers, string tag, Func<int, bool> continues)
     {
         var issued = 0;
         var counts = await Task.WhenAll(Enumerable.Range(0, callers).Select(_ => CallAsync()));

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Akka.Hosting;
+using Akka.Persistence.Sql.Config;
 using Akka.Persistence.Sql.Hosting;
 using Akka.Persistence.Sql.Query;
 using TiKvActors.Benchmarks.Comparison;
@@ -22,9 +23,8 @@ internal static class JournalsCommand
 
     private static readonly Work[] _works =
     [
-        new("commands", "commands a second, 32 callers", journal => journal.CommandAsync(32, isTagged: true)),
-        new("commands", "the same, without a tag", journal => journal.CommandAsync(32, isTagged: false)),
-        new("caller", "commands a second, 1 caller", journal => journal.CommandAsync(1, isTagged: true)),
+        new("commands", "commands a second, 32 callers", journal => journal.CommandAsync(callers: 32)),
+        new("caller", "commands a second, 1 caller", journal => journal.CommandAsync(callers: 1)),
         new("projection", "events a second of a projection", journal => journal.ProjectAsync()),
         new("query", "p99 delay of a live query, in ms", journal => journal.FollowAsync()),
         new("recovery", "recovery of 100,000 events, in ms", journal => journal.RecoverAsync()),
@@ -33,9 +33,13 @@ internal static class JournalsCommand
     public static Command Create()
     {
         var names = new Argument<string[]>("WORK") { Description = "What to measure; by default everything" };
-        names.AcceptOnlyFromAmong([.. _works.Select(work => work.Name).Distinct()]);
+        names.AcceptOnlyFromAmong([.. _works.Select(work => work.Name)]);
         var rounds = NumberOptions.Option("--rounds", "Number of turns that each database gets", 3, 1, 99);
         var cluster = new Option<bool>("--cluster") { Description = "Three nodes, and a PostgreSQL with two standbys" };
+        var tagTable = new Option<bool>("--tag-table")
+        {
+            Description = "Let PostgreSQL store tags in a table, as by default. A column is faster here",
+        };
         var command = new Command(
             "journals",
             """
@@ -50,12 +54,14 @@ internal static class JournalsCommand
             names,
             rounds,
             cluster,
+            tagTable,
         };
         command.SetAction(
             async (parsed, cancellation) =>
             {
                 var output = CommonOptions.TextOutput(parsed);
                 var isCluster = parsed.GetValue(cluster);
+                var tags = parsed.GetValue(tagTable) ? TagMode.TagTable : TagMode.Csv;
                 var chosen = parsed.GetValue(names) ?? [];
                 using var postgres = new PostgresServers(PostgresInstallation.Find(null));
                 await using var pool = postgres.Start(standbys: isCluster ? 2 : 0);
@@ -63,7 +69,11 @@ internal static class JournalsCommand
                 var shape = isCluster ? PostgresRun.Cluster : PostgresRun.Embedded;
                 var client = await servers.StartAsync(shape, settings: [], cancellation);
                 await using var ours = await StartOursAsync(client);
-                await using var theirs = await StartTheirsAsync(postgres.ConnectionString, new SqlReadModel(pool));
+                await using var theirs = await StartTheirsAsync(
+                    postgres.ConnectionString,
+                    tags,
+                    new SqlReadModel(pool)
+                );
                 await CompareAsync(_works[0], ours, theirs, Warmups).WaitAsync(cancellation);
                 output.Line("| work | TiKvActors | range | PostgreSQL | range |\n| --- | ---: | ---: | ---: | ---: |");
                 foreach (var work in _works.Where(work => chosen.Length == 0 || chosen.Contains(work.Name)))
@@ -85,11 +95,11 @@ internal static class JournalsCommand
             new OwnReadModel(client)
         );
 
-    private static Task<Contender> StartTheirsAsync(string connectionString, SqlReadModel model) =>
+    private static Task<Contender> StartTheirsAsync(string connectionString, TagMode tags, SqlReadModel model) =>
         Contender.StartAsync(
             SqlReadJournal.Identifier,
             akka =>
-                akka.WithSqlPersistence(connectionString, LinqToDB.ProviderName.PostgreSQL15)
+                akka.WithSqlPersistence(connectionString, LinqToDB.ProviderName.PostgreSQL15, tagStorageMode: tags)
                     .AddHocon(_sqlPolling, HoconAddMode.Prepend),
             model
         );
