@@ -32,6 +32,37 @@ public sealed class QueueTests : TableTestBase
         });
 
     [Theory]
+    [InlineData("enqueue")]
+    [InlineData("reschedule")]
+    [InlineData("cancel")]
+    public void Transaction_does_not_commit_without_a_call_that_it_has_not_awaited(string call) =>
+        Time.Run(async () =>
+        {
+            await EnqueueAsync("a");
+            var link = FlakyLink.WithDelays(Cluster, new Random(1));
+            await link.Client.Transactions.GetAsync("record");
+            Task? forgotten = null;
+
+            var committing = link.Client.Transactions.RunAsync(async transaction =>
+            {
+                await transaction.PutAsync("record", "");
+                forgotten = call switch
+                {
+                    "enqueue" => _queue.EnqueueAsync(transaction, new("b")),
+                    "reschedule" => _queue.RescheduleAsync(transaction, "a", TimeSpan.FromDays(1)),
+                    _ => _queue.CancelAsync(transaction, "a"),
+                };
+            });
+
+            Assert.Contains(
+                "await them first",
+                (await Assert.ThrowsAsync<InvalidOperationException>(() => committing)).Message
+            );
+            await Assert.ThrowsAsync<InvalidOperationException>(() => forgotten!);
+            Assert.Null(await Client.GetAsync("record"));
+        });
+
+    [Theory]
     [InlineData(false)]
     [InlineData(true)]
     public void Concurrent_transactions_enqueue_an_id_once(bool isPessimistic) =>

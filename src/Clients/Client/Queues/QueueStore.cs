@@ -64,6 +64,7 @@ internal sealed class QueueStore
     {
         ArgumentNullException.ThrowIfNull(id);
         var own = QueueTransaction.Of(transaction);
+        using var running = TableTransaction.Of(transaction).Transaction.StartCall();
         // The lock also keeps a waiting job from running before this commit. Concurrent calls wait for theirs together.
         await transaction.LockAsync(Table.RecordOf(id), wait: null, cancellation).ConfigureAwait(false);
         using var head = await own.EnterAsync(cancellation).ConfigureAwait(false);

@@ -102,6 +102,8 @@ public sealed class TikvQueue<T>
                     + "store its data in a table, and enqueue the key"
             );
         var tables = TableTransaction.Of(transaction);
+        // Otherwise a transaction that doesn't await this call could commit without the job.
+        using var running = tables.Transaction.StartCall();
         var unique = $"{Guid.CreateVersion7():N}";
         var id = options?.Id ?? unique;
         QueueMonitor.Of(tables.Catalog).Add(Store.Table);
@@ -282,6 +284,7 @@ public sealed class TikvQueue<T>
         CancellationToken cancellation
     )
     {
+        using var running = TableTransaction.Of(transaction).Transaction.StartCall();
         var due = await QueueClock.DueAsync(transaction, time, cancellation).ConfigureAwait(false);
         return await Store
             .ApplyAsync(transaction, id, now => new JobEvent.Reschedule(due, now), cancellation)
