@@ -162,6 +162,24 @@ public sealed class AttachedWriteTests(SharedCluster shared)
         Assert.Equal([reminder, reminder], await received.Reader.ReadAllAsync().ToListAsync());
     }
 
+    [Fact]
+    public async Task Reminders_for_an_unknown_actor_stop_the_start()
+    {
+        using var host = new HostBuilder()
+            .ConfigureServices(services =>
+                services
+                    .AddTikvClient(shared.Cluster.ConnectionString)
+                    .AddTikvReminders<User, FailsOnce>(new(_key))
+                    .AddAkka("shop", _ => { })
+            )
+            .Build();
+
+        var error = await Assert.ThrowsAsync<InvalidOperationException>(() => host.StartAsync());
+
+        Assert.Contains("no actor with the key FailsOnce", error.Message);
+        await host.StopAsync();
+    }
+
     private Task PutAsync(ITransaction transaction) => transaction.PutAsync(_key, "");
 
     private Func<ITransaction, Task> Insert(string id, string email) =>

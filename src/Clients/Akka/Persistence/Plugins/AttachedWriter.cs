@@ -28,6 +28,13 @@ internal sealed class AttachedWriter(ITikvClient journal, Lazy<ITikvClient> appl
             await CommitAsync(append, attached).ConfigureAwait(false);
             return null;
         }
+        catch (CommitTooLateException)
+        {
+            throw new CommitTooLateException(
+                "the transaction of PersistWith must commit within 10 s of its first call, but its function or the "
+                    + "cluster was too slow in each attempt: do slow work before the call, or in a job"
+            );
+        }
         catch (Exception e)
             when (e is not (WriterFencedException or UndeterminedException or TikvException { IsTransient: true }))
         {

@@ -9,14 +9,14 @@ internal sealed class CallQueues<TKey>
 {
     private readonly Dictionary<TKey, Task> _newest = [];
 
-    public async Task<T> RunAsync<T>(TKey id, Func<Task<T>> call)
+    public async Task<T> RunAsync<T>(TKey key, Func<Task<T>> call)
     {
         var done = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         Task earlier;
         lock (_newest)
         {
-            earlier = _newest.GetValueOrDefault(id, Task.CompletedTask);
-            _newest[id] = done.Task;
+            earlier = _newest.GetValueOrDefault(key, Task.CompletedTask);
+            _newest[key] = done.Task;
         }
         try
         {
@@ -27,15 +27,15 @@ internal sealed class CallQueues<TKey>
         {
             lock (_newest)
             {
-                if (_newest[id] == done.Task)
-                    _newest.Remove(id);
+                if (_newest[key] == done.Task)
+                    _newest.Remove(key);
             }
 
             done.SetResult();
         }
     }
 
-    public Task RunAsync(TKey id, Func<Task> call) => RunAsync(id, async () =>
+    public Task RunAsync(TKey key, Func<Task> call) => RunAsync(key, async () =>
         {
             await call().ConfigureAwait(false);
             return true;

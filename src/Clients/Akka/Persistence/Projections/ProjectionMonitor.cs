@@ -74,7 +74,7 @@ internal sealed class ProjectionMonitor(
     private Measurement<double>[] Observe(Func<ProjectionStatus, double> valueOf, CancellationToken stopping)
     {
         if (Interlocked.Exchange(ref _isReading, 1) == 0)
-            _ = Task.Run(() => ReadForGaugesAsync(stopping));
+            _ = Task.Run(() => ReadForGaugesAsync(stopping), stopping);
         KeyValuePair<string, object?>[] tags =
         [
             new("tikv.projection.name", projection.Name),
