@@ -99,6 +99,17 @@ public sealed class ReleasedLayoutTests(SharedCluster shared)
         Assert.Equal(new ProjectionState(Guid.Parse("00000000-0000-0000-0000-000000000001"), true, 7), state);
     }
 
+    /// <summary>The tools of another release read these fields.</summary>
+    [Fact]
+    public void Projection_keeps_the_JSON_of_its_source_and_its_last_step()
+    {
+        const string Json = """{"source":{"tag":"red","keyPrefix":"akka/"},"advancedAt":"1970-01-01T00:00:00+00:00"}""";
+
+        var state = JsonSerializer.Deserialize(Json, ProjectionJson.Default.ProjectionState);
+
+        Assert.Equal(new ProjectionState(Source: new("red", "akka/"), AdvancedAt: DateTimeOffset.UnixEpoch), state);
+    }
+
     [Theory]
     [MemberData(nameof(Releases))]
     public async Task Keys_of_a_release_are_read(string release)
