@@ -53,6 +53,7 @@ public sealed class JournalPageTests(SharedPlayground cluster) : IDisposable
     }
 
     [Fact, NeedsProgram(Browser.Program)]
+    [Trait("Tier", "Full")]
     public async Task User_finds_an_event_and_a_stopped_projection_on_accessible_pages()
     {
         var (keyspace, client) = await cluster.CreateKeyspaceAsync();
