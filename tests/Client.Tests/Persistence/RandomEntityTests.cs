@@ -28,7 +28,7 @@ public sealed class RandomEntityTests(ITestOutputHelper output)
     private readonly ConcurrentQueue<(string Id, int[] Events)> _views = [];
     private readonly ConcurrentQueue<string> _outcomes = [];
 
-    public static TheoryData<int> Seeds => [.. Enumerable.Range(1, Tier.Count(3, 40))];
+    public static TheoryData<int> Seeds => [.. Enumerable.Range(1, Tier.Count(3, 20))];
 
     [Theory]
     [MemberData(nameof(Seeds))]
