@@ -50,7 +50,8 @@ internal sealed class PluginClients(ActorSystem system) : IExtension
             );
     }
 
-    /// <summary>Returns the application's client; null if it has none, or if the plugin uses that one.</summary>
+    /// <summary>Returns the application's client, for a plugin that has a connection string of its own.</summary>
+    /// <returns>Null if the plugin has no connection string, or the application has no client.</returns>
     public ITikvClient? FindOtherThan(Config plugin) =>
         plugin.GetString("connection-string") is { Length: > 0 } ? FindApplicationClient() : null;
 

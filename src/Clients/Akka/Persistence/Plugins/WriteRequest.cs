@@ -43,7 +43,7 @@ internal sealed class WriteRequest(WriteMessages request, IActorRef journal)
         );
     }
 
-    /// <param name="responseTo">Gets an event, and the position of its atomic write among the others.</param>
+    /// <param name="responseTo">Returns the response for an event, given the index of the event's atomic write.</param>
     private void RespondToEach(Func<IPersistentRepresentation, int, object> responseTo)
     {
         var position = 0;

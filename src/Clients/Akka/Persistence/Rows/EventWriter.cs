@@ -146,7 +146,9 @@ internal sealed class EventWriter(
         }
     }
 
-    /// <summary>Commits the writes of current incarnations. The others fail, and leave the list.</summary>
+    /// <summary>
+    /// Commits a batch. A write whose head is stale fails and is removed from the list, and the rest is committed.
+    /// </summary>
     private async Task CommitAsync(List<Write> writes)
     {
         while (writes.Count > 0)
