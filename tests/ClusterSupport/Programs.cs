@@ -10,7 +10,7 @@ namespace TiKvActors.ClusterSupport;
 internal static class Programs
 {
     /// <summary>Just below the time after which <see cref="WatchdogAttribute"/> declares that a test hangs.</summary>
-    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(9);
+    private static readonly TimeSpan _timeout = WatchdogAttribute.Limit - TimeSpan.FromMinutes(1);
 
     /// <summary>Runs a command that must succeed, and returns its output.</summary>
     public static Task<string> RunAsync(params string[] command) => RunAsync(command, Checkout.Root);
